@@ -34,7 +34,7 @@ from backup_server import test_address
 from fleet_help import HOURLY, Stored, add_cluster, add_namespace, finished_run
 from s3_faults import Server, bucket_of
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 
 CLUSTERS, NAMESPACES = 40, 25
 BACKUP_DAYS = (0, 1, 2, 3, 4, 5, 6, 10, 17, 24, 31, 45, 60, 90, 120, 150, 180)

@@ -31,7 +31,7 @@ from typing import Any
 
 import click
 
-from steps.clients.kube.client import Kube, connect
+from steps.cluster.client import Kube, connect
 from steps.core.polling import poll
 from steps.drills.faults.drain.eviction import Action, Policy, decide, describe_remaining, drain, drain_timeout, pods_on
 from tiphys.local.api.client import Kube as LocalKube

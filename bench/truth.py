@@ -22,8 +22,8 @@ from typing import Any
 
 import click
 
-from steps.clients.kube.client import Kube, connect
 from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.client import Kube, connect
 from steps.cluster.credentials import root_credentials
 from steps.cluster.topology import read_topology
 from steps.drills.faults.evidence import Evidence, Proof, Target

@@ -1,9 +1,9 @@
 """The public API for writing steps. docs/python-api.md describes it."""
 
-from steps.clients.kube.client import Kube
-from steps.clients.kube.client import connect as connect_kube
 from steps.clients.mysql.connection import Credentials, query, quoted, session
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.client import Kube
+from steps.cluster.client import connect as connect_kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.topology import Member, Topology, read_topology

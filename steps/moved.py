@@ -161,7 +161,9 @@ def _apply_changes(module: ModuleType, lines: dict[str, str]) -> None:
         name, _, member = path.partition(".")
         if name not in vars(module):
             raise ImportError(f"moved.txt lists {module.__name__}:{entry}, but {name} does not exist. Update the line.")
-        if keyword:
+        if keyword and ":" in new:
+            _wrap(module, path, _with_converter, (keyword, new))
+        elif keyword:
             keywords.setdefault(path, {})[keyword] = new
         elif is_call:
             _wrap(module, path, _with_adapter, new)
@@ -247,6 +249,22 @@ def _with_old_keywords(function: _Function, name: str, renames: dict[str, str]) 
             if old in keywords:
                 _warn(f"{name}({old}=) was renamed to {name}({renames[old]}=)")
                 keywords[renames[old]] = keywords.pop(old)
+        return function(*arguments, **keywords)
+
+    return call
+
+
+def _with_converter(function: _Function, name: str, change: tuple[str, str]) -> _Function:
+    """Wrap a function so that one argument is converted. `change` is the parameter's name and the converter's path."""
+    parameter, converter = change
+
+    @wraps(function)
+    def call(*arguments: Any, **keywords: Any) -> Any:
+        position = list(_signature(function).parameters).index(parameter)
+        if parameter in keywords:
+            keywords[parameter] = _resolve(converter)(keywords[parameter])
+        elif position < len(arguments):
+            arguments = (*arguments[:position], _resolve(converter)(arguments[position]), *arguments[position + 1 :])
         return function(*arguments, **keywords)
 
     return call

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from chaos_parts.platform import Platform
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 
 SHORT: dict[str, object] = {
     "steady-seconds": 1,

@@ -12,9 +12,10 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from steps.clients.kube.client import Kube, Object, connect
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound, Unreachable
 from steps.clients.kube.workflows import OVER
+from steps.cluster.client import Kube, connect
 from steps.cluster.topology import Topology, read_topology
 from steps.core.polling import poll
 from tiphys.local.api import client

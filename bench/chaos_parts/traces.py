@@ -9,7 +9,7 @@ from typing import Any
 from chaos_parts.platform import Platform
 from chaos_parts.processes import of_platform
 from steps.clients.kube import cordon
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_ready
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials

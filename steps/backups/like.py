@@ -6,7 +6,8 @@ from dataclasses import replace
 
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dumps.source import Source, read_all
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
+from steps.cluster.client import Kube
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST, ClusterRequest
 from steps.cluster.spec.references import excessive_access

@@ -10,11 +10,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.cluster.operator.names import METADATA
 from steps.cluster.topology import Topology
 from steps.core.errors import Refused, StepError
 
-METADATA = "mysql_innodb_cluster_metadata"
 NO_METADATA = (1049, 1146)
 """MySQL errors for an unknown schema and an unknown table."""
 
@@ -75,7 +75,7 @@ class ClusterSet:
             raise Refused.because(reasons)
 
 
-def query_metadata(connection: Any, sql: str) -> list[tuple[Any, ...]]:
+def query_metadata(connection: Connection, sql: str) -> list[tuple[Any, ...]]:
     """Query the cluster metadata. The result is empty if the schema or a table does not exist."""
     import mysql.connector
 
@@ -87,7 +87,7 @@ def query_metadata(connection: Any, sql: str) -> list[tuple[Any, ...]]:
         raise
 
 
-def read_cluster_set(connection: Any) -> ClusterSet:
+def read_cluster_set(connection: Connection) -> ClusterSet:
     """Read the role of a server's cluster from that server's copy of the metadata."""
     clusters = query_metadata(connection, _CLUSTERS)
     own = [is_primary for _, is_primary, is_own in clusters if is_own]

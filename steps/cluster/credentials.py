@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.cluster.tls import trust_for
 from steps.core.errors import StepError
 

@@ -10,11 +10,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
-from typing import Any
 
 import mysql.connector
 
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 from steps.core.errors import Temporary
 from steps.core.log import log
 
@@ -35,12 +34,12 @@ CREATE = (
 """Statements that create `tiphys.ledger`, the table for the test writes."""
 
 
-def exists(connection: Any) -> bool:
+def exists(connection: Connection) -> bool:
     sql = "SELECT 1 FROM information_schema.tables WHERE table_schema = 'tiphys' AND table_name = 'ledger'"
     return bool(query(connection, sql))
 
 
-def prepare(connection: Any, run: str) -> None:
+def prepare(connection: Connection, run: str) -> None:
     """Create `tiphys.ledger` if it is missing, and remove any rows from an earlier attempt of this run.
 
     An earlier run may have marked the table as evidence that members have diverged. In that case, rename the table,
@@ -56,7 +55,7 @@ def prepare(connection: Any, run: str) -> None:
         clear(connection, run)
 
 
-def clear(connection: Any, run: str) -> int:
+def clear(connection: Connection, run: str) -> int:
     """Remove a run's test rows and return how many there were.
 
     Do nothing if `tiphys.ledger` is being kept as evidence that the members have diverged.
@@ -68,7 +67,7 @@ def clear(connection: Any, run: str) -> int:
         return rows
 
 
-def clear_all(connection: Any, runs: Collection[str]) -> list[str]:
+def clear_all(connection: Connection, runs: Collection[str]) -> list[str]:
     """Remove the test rows of `runs`, drop the table if no rows remain, and return the runs that had rows.
 
     `tiphys.ledger` is left unchanged if it is kept as evidence that members have diverged. Concurrent calls are safe.
@@ -88,18 +87,18 @@ def clear_all(connection: Any, runs: Collection[str]) -> list[str]:
         raise
 
 
-def keep(connection: Any, run: str) -> None:
+def keep(connection: Connection, run: str) -> None:
     """Mark a run's test rows to be kept. `runs()` then omits the run, so cleanups skip its rows."""
     query(connection, f"INSERT IGNORE INTO tiphys.ledger VALUES (%s, {_KEPT}, 0)", (run,))
 
 
-def keep_as_evidence(connection: Any, run: str) -> None:
+def keep_as_evidence(connection: Connection, run: str) -> None:
     """Record that a run's test rows differ between members, so that later cleanups leave `tiphys.ledger` unchanged."""
     with _exclusive(connection):
         query(connection, f"INSERT IGNORE INTO tiphys.ledger VALUES (%s, {_KEPT}, {_DIVERGED})", (run,))
 
 
-def evidence(connection: Any) -> dict[tuple[str, str], tuple[int, int]]:
+def evidence(connection: Connection) -> dict[tuple[str, str], tuple[int, int]]:
     """Return the count and checksum of the test rows kept as evidence of divergence, keyed by table and run."""
     tables = (
         "SELECT table_name FROM information_schema.tables"
@@ -120,39 +119,39 @@ def evidence(connection: Any) -> dict[tuple[str, str], tuple[int, int]]:
     return found
 
 
-def runs(connection: Any) -> list[str]:
+def runs(connection: Connection) -> list[str]:
     """Return the names of the runs that have test rows. Omit a run if its rows are marked to be kept."""
     sql = f"SELECT run FROM tiphys.ledger GROUP BY run HAVING MIN(client) <> {_KEPT}"
     return [str(row[0]) for row in query(connection, sql)]
 
 
-def ids(connection: Any, run: str) -> set[tuple[int, int]]:
+def ids(connection: Connection, run: str) -> set[tuple[int, int]]:
     """Return the (client, sequence) IDs of a run's test rows on this server."""
     sql = f"SELECT client, attempt FROM tiphys.ledger WHERE run = %s AND client <> {_KEPT}"
     return {(int(client), int(sequence)) for client, sequence in query(connection, sql, (run,))}
 
 
-def drop_if_empty(connection: Any) -> bool:
+def drop_if_empty(connection: Connection) -> bool:
     """Drop `tiphys.ledger` if it is empty, and return whether it was dropped. Also drop the schema if it is empty."""
     with _exclusive(connection):
         return _drop_if_only(connection, ())
 
 
-def _create(connection: Any) -> None:
+def _create(connection: Connection) -> None:
     for statement in CREATE:
         query(connection, statement)
 
 
-def _has_evidence(connection: Any) -> bool:
+def _has_evidence(connection: Connection) -> bool:
     sql = f"SELECT 1 FROM tiphys.ledger WHERE client = {_KEPT} AND attempt = {_DIVERGED} LIMIT 1"
     return bool(query(connection, sql))
 
 
-def _row_counts(connection: Any) -> dict[str, int]:
+def _row_counts(connection: Connection) -> dict[str, int]:
     return dict(query(connection, "SELECT run, COUNT(*) FROM tiphys.ledger GROUP BY run"))
 
 
-def _drop_if_only(connection: Any, runs: Collection[str]) -> bool:
+def _drop_if_only(connection: Connection, runs: Collection[str]) -> bool:
     """Drop `tiphys.ledger` if all its rows belong to `runs`. Also drop the schema if no tables remain."""
     with _write_lock(connection, "tiphys.ledger"):
         if _row_counts(connection).keys() - set(runs):
@@ -164,7 +163,7 @@ def _drop_if_only(connection: Any, runs: Collection[str]) -> bool:
     return True
 
 
-def _rebuild_without(connection: Any, runs: Collection[str]) -> None:
+def _rebuild_without(connection: Connection, runs: Collection[str]) -> None:
     """Replace `tiphys.ledger` with a copy that omits the rows of `runs`."""
     query(connection, _DROP_WORK_TABLES)
     # Make sure that every member has the table, because RENAME TABLE would stop the applier of a member without it.
@@ -181,7 +180,7 @@ def _rebuild_without(connection: Any, runs: Collection[str]) -> None:
 
 
 @contextmanager
-def _exclusive(connection: Any) -> Iterator[None]:
+def _exclusive(connection: Connection) -> Iterator[None]:
     """Serialize changes to `tiphys.ledger`, for example between an exit handler and `reap`. The lock is reentrant."""
     if query(connection, "SELECT GET_LOCK(%s, %s)", (_LOCK, _LOCK_SECONDS))[0][0] != 1:
         raise Temporary(
@@ -192,7 +191,7 @@ def _exclusive(connection: Any) -> Iterator[None]:
 
 
 @contextmanager
-def _write_lock(connection: Any, *tables: str) -> Iterator[None]:
+def _write_lock(connection: Connection, *tables: str) -> Iterator[None]:
     """Block writes to the given tables, so that an acknowledged write cannot be lost when a table is dropped."""
     query(connection, f"LOCK TABLES {', '.join(f'{table} WRITE' for table in tables)}")
     with _finally(connection, "UNLOCK TABLES"):
@@ -200,7 +199,7 @@ def _write_lock(connection: Any, *tables: str) -> Iterator[None]:
 
 
 @contextmanager
-def _finally(connection: Any, release: str) -> Iterator[None]:
+def _finally(connection: Connection, release: str) -> Iterator[None]:
 
     try:
         yield

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.cluster.client import Kube
 from steps.cluster.topology import read_topology
 from steps.core.errors import Temporary
 

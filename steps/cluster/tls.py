@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import ssl
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.tls import SETTING, Trust, is_required, verifying_context
+from steps.cluster.client import Kube
 from steps.core.errors import Refused
 
 CA_KEYS = ("ca.pem", "ca.crt")

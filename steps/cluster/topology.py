@@ -11,9 +11,10 @@ from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, close, connect, query, session
 from steps.clients.mysql.tls import NOT_VERIFIED
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.core.errors import Refused
 

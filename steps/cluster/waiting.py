@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import backoff_reason, is_ready, name_of, why_not_ready
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.cluster.cluster_set import ClusterSet, cluster_set_of
 from steps.cluster.operator.pending_work import PendingWork, read_pending_work
 from steps.cluster.topology import Topology, majority_topology, read_views, server_addresses

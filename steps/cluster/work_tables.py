@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from typing import Any
 
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.tokens import Name
 from steps.core.log import log
 
@@ -15,7 +14,7 @@ WORK_TABLE = re.compile(r"(undo_[0-9a-f]{12})(_\d+)?")
 """Matches the names of an undo's work tables. Staging tables have a numeric suffix, and the progress table has none."""
 
 
-def remove_leftovers(connection: Any) -> int:
+def remove_leftovers(connection: Connection) -> int:
     """Drop the work tables of undo runs whose session has ended, and return the number of those runs.
 
     A later attempt does not need the tables, because it reads the progress from the binary log.
@@ -31,7 +30,7 @@ def remove_leftovers(connection: Any) -> int:
     return removed
 
 
-def read_work_tables(connection: Any) -> dict[str, list[Name]]:
+def read_work_tables(connection: Connection) -> dict[str, list[Name]]:
     found: dict[str, list[Name]] = {}
     for (name,) in query(connection, f"SELECT table_name FROM information_schema.tables WHERE table_schema='{SCHEMA}'"):
         if match := WORK_TABLE.fullmatch(name):
@@ -39,7 +38,7 @@ def read_work_tables(connection: Any) -> dict[str, list[Name]]:
     return found
 
 
-def drop_tables(connection: Any, tables: Sequence[Name]) -> None:
+def drop_tables(connection: Connection, tables: Sequence[Name]) -> None:
     if tables:
         query(connection, f"DROP TABLE IF EXISTS {', '.join(table.sql for table in tables)}")
         if not query(connection, f"SHOW TABLES FROM {SCHEMA}"):

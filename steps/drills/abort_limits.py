@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.drills.faults.samples import GroupSnapshot

@@ -5,14 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from steps.clients.kube.client import Kube
 from steps.clients.kube.kubectl import kubectl
+from steps.cluster.client import Kube
 from steps.cluster.cluster_set import ClusterSet
 from steps.cluster.credentials import root_credentials
 from steps.cluster.divergence import ADVICE, MemberComparison, compare_members
 from steps.cluster.locks.cluster_lock import ClusterLock, locked_message, read
 from steps.cluster.policy.declared import read_declarations
 from steps.cluster.policy.production import is_production
+from steps.cluster.policy.settings import SETTINGS
 from steps.cluster.topology import Topology
 from steps.cluster.waiting import read_settled_cluster
 from steps.core.errors import Refused
@@ -20,7 +21,6 @@ from steps.drills.faults.fault import Fault, FaultContext
 
 ALLOWED_LABEL = "tiphys.dev/drills"
 ENVIRONMENT_LABEL = "tiphys.dev/environment"
-SETTINGS = "tiphys-settings"
 
 
 @dataclass(frozen=True)

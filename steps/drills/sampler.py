@@ -5,10 +5,9 @@ from __future__ import annotations
 import functools
 import threading
 from collections.abc import Callable
-from typing import Any
 
-from steps.clients.kube.client import Kube
-from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials, close, connect, query
+from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Connection, Credentials, close, connect, query
+from steps.cluster.client import Kube
 from steps.cluster.topology import query_view
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -44,7 +43,7 @@ class MemberSampler(threading.Thread):
         self._pod, self._address, self._credentials, self._port = pod, address, credentials, port
         self._clock, self._on_sample = clock, on_sample
         self._stopped = threading.Event()
-        self._connection: Any = None
+        self._connection: Connection = None
         self._connected_to = ""
         self._server_started: float | None = None
 

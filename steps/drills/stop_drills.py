@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound, Unreachable
 from steps.clients.kube.workflows import has_not_started, is_over
+from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import GAME_DAY_LABEL
 from steps.core.log import log
 from steps.core.polling import poll

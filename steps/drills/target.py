@@ -10,7 +10,7 @@ from typing import Any
 
 import mysql.connector
 
-from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
 from steps.cluster.cluster_set import read_cluster_set
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import Refused, Temporary
@@ -120,7 +120,7 @@ def read_settings(context: FaultContext, primary: Member) -> dict[str, str]:
     return settings
 
 
-def _published(connection: Any, key: str) -> Iterator[str]:
+def _published(connection: Connection, key: str) -> Iterator[str]:
     """Yield the values of a setting that Routers publish in the cluster metadata.
 
     Some Router versions do not publish their settings.

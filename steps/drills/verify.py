@@ -41,7 +41,7 @@ def drill_verify(namespace: str, cluster: str, keep_ledger: bool, measurement: P
 
 def write_verification(measured: Measurement, folder: Path, *, keep_ledger: bool) -> Path:
     """Verify a drill's writes on every member, save the result in `folder`, and return the file's path."""
-    from steps.clients.kube.client import connect
+    from steps.cluster.client import connect
     from steps.drills.workload.verification import save, verify
 
     path = folder / FILE

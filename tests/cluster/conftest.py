@@ -13,7 +13,7 @@ import pytest
 from real import NAMESPACE, RUN_LABEL, CommandFailed, Object, Real, RecordDrain, wait_for
 
 from steps.clients.kube import cordon
-from steps.clients.kube.client import Kube, connect
+from steps.cluster.client import Kube, connect
 
 KUBECONFIG = "TIPHYS_E2E_KUBECONFIG"
 """Environment variable with the kubeconfig of the test cluster.

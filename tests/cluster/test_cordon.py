@@ -11,8 +11,8 @@ import pytest
 from real import NAMESPACE, Real
 
 from steps.clients.kube import cordon
-from steps.clients.kube.client import Kube
 from steps.clients.kube.errors import Forbidden
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.core.errors import Refused
 from steps.drills.faults.drain.fault import NAME, uncordon_all

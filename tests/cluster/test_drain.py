@@ -12,9 +12,9 @@ from real import NAMESPACE, Object, Real, RecordDrain, uids, wait_for
 from workloads import budget, lone_pod, pod_spec, workload
 
 from steps.clients.kube import cordon
-from steps.clients.kube.client import CLUSTER_LABEL, Kube
 from steps.clients.kube.pods import why_not_ready
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import CLUSTER_LABEL, Kube
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import StepError
 from steps.drills.faults.drain.eviction import (

@@ -8,7 +8,7 @@ from real import HOSTNAME, NAMESPACE, RUN_LABEL, Real, RecordDrain, uids, wait_f
 from workloads import budget, pod_spec, workload
 
 from steps.clients.kube import cordon
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.drills.faults.drain.eviction import Policy, decide, describe_remaining, drain, drain_timeout, pods_on
 
 WANTED = int(os.environ.get("TIPHYS_E2E_PODS", "100"))

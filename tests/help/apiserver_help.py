@@ -25,7 +25,7 @@ import pytest
 from platform_help import free_network
 from waiting import eventually
 
-from steps.clients.kube import client
+from steps.cluster import client
 from tiphys.local.apiserver.__main__ import serve
 from tiphys.local.platform.access import write_kubeconfig
 from tiphys.local.process.service import JsonLines

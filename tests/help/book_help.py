@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
 
 

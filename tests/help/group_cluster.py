@@ -13,8 +13,8 @@ from mysql_group import ROOT, THREE, Server
 from platform_help import own_subnet
 from router_help import router
 
-from steps.clients.kube.client import CLUSTER_LABEL, Kube
 from steps.clients.mysql.connection import close, query
+from steps.cluster.client import CLUSTER_LABEL, Kube
 
 NET = own_subnet(86)
 ROUTER = f"{NET}.20"

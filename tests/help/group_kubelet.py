@@ -10,8 +10,8 @@ from apiserver_help import object_of
 from mysql_group import FORGET, REGISTER, ROOT, Server
 from waiting import eventually
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import close, connect, query
+from steps.cluster.client import Kube
 from steps.cluster.topology import read_topology
 
 READY = [{"type": "Ready", "status": "True"}]

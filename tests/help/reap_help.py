@@ -8,7 +8,7 @@ import pytest
 from apiserver_help import ApiServer
 from book_help import make_book
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
 from steps.runbooks.reap.step import reap
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from steps.backups.scratch.cluster import scratch_name
 from steps.backups.scratch.records import VerificationRequest
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 
 NAMESPACE = "tiphys"
 

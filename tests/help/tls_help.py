@@ -12,9 +12,9 @@ from apiserver_help import object_of
 from group_cluster import make_pod
 from mysql_group import ROOT, Server
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, close, query, session
 from steps.clients.mysql.tls import VARIABLE
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.spec import scratch_tls
 

@@ -18,7 +18,7 @@ from steps.backups.catalog.listing import parse_time
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import Temporary
-from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, Cluster, Request
+from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, LiveCluster, Request
 from steps.runbooks.undo_transaction.run import undo
 
 
@@ -29,7 +29,7 @@ def live_cluster(name, created, addresses, bucket):
                 return member.address
         raise Temporary("no primary")
 
-    return Cluster(name, parse_time(created), primary, ROOT, lambda: archives_of(bucket, "tiphys", name))
+    return LiveCluster(name, parse_time(created), primary, ROOT, lambda: archives_of(bucket, "tiphys", name))
 
 
 def run_undo(source, gtids, *, apply=True, workflow=None, **options):

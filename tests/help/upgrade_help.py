@@ -13,9 +13,9 @@ from group_kubelet import Kubelet
 from mysql_group import ROOT, Server
 from waiting import eventually
 
-from steps.clients.kube.client import Kube
 from steps.cluster.changes import restart
 from steps.cluster.changes.restart_plan import SERVER_CONTAINER
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.operator.images import STRATEGY_ANNOTATION, tags, template_tag
 from steps.cluster.topology import read_topology

@@ -21,8 +21,8 @@ from kubernetes.client.configuration import Configuration
 from platform_help import free_network, free_port
 from waiting import eventually
 
-from steps.clients.kube.client import Kube
 from steps.clients.kube.connection import Connection
+from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
 from tiphys.cli import cli
 from tiphys.local.innodbcluster.names import ANNOTATION_OPERATOR

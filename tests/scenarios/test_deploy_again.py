@@ -9,8 +9,8 @@ import pytest
 from cluster_health import topology
 from platform_run import Platform, wait_for
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.old_server import OldServer
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster

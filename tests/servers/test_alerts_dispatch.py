@@ -11,8 +11,8 @@ from alerts_help import alert, payload, run_for_payload, stamp
 from book_help import make_book
 
 from sensors import tiphys_triggerable
-from steps.clients.kube import client
 from steps.clients.kube.workflows import INSTANCE_LABEL
+from steps.cluster import client
 from steps.cluster.locks.hold import hold_lock
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.topology import Member, Topology

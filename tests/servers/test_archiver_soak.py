@@ -27,9 +27,9 @@ from steps.backups.binlogs.archive.piece_file import open_file
 from steps.backups.binlogs.replay.plan import RecoveryTarget
 from steps.backups.dumps.server_schema import Selection
 from steps.backups.recovery.target import find_plan
-from steps.clients.kube.client import CLUSTER_LABEL
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.client import CLUSTER_LABEL
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL, ClusterRequest, new_cluster, root_secret
 from steps.core.errors import Refused, StepError
 from steps.runbooks.backup.step import back_up

@@ -17,10 +17,10 @@ from roles_help import documents, may
 from s3_faults import Proxy, Server, bucket_of
 
 from steps.backups.catalog.listing import Backup, Catalog, Verification
-from steps.clients.kube.client import Kube
 from steps.clients.kube.errors import Unreachable
 from steps.clients.kube.workflows import INSTANCE_LABEL
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import BadParameters, Temporary
 from steps.runbooks.start_for_clusters import step as schedule

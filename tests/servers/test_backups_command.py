@@ -14,8 +14,8 @@ from click.testing import CliRunner
 from s3_faults import Proxy, Server, bucket_of
 
 from steps.backups.catalog.manifest import File, Manifest
-from steps.clients.kube.client import Kube
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from tiphys.cli import cli
 from tiphys.runs.backups import number, seconds, size

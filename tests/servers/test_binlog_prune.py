@@ -22,10 +22,10 @@ from steps.backups.catalog.listing import read_catalog
 from steps.backups.catalog.manifest import Manifest
 from steps.backups.loading.rows import Target
 from steps.backups.recovery.run import recover
-from steps.clients.kube import client
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import delete_objects, list_uploads
+from steps.cluster import client
 from steps.runbooks.prune_backups.binlogs import prune_binlogs
 from steps.runbooks.prune_backups.step import prune_backups
 

@@ -27,8 +27,8 @@ from waiting import eventually
 
 from steps.backups.status.backups import read_backups
 from steps.clients.kube import cordon
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import close, query
+from steps.cluster.client import Kube
 from steps.cluster.health import read_facts, servers
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, health
 from steps.cluster.locks import cluster_lock, multi_primary

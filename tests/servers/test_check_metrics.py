@@ -9,8 +9,8 @@ import pytest
 from fleet_help import add_cluster, add_namespace, declare
 
 from steps.backups.status.max_age import read_backup_limit
-from steps.clients.kube.client import Kube
 from steps.clients.kube.errors import error_for_status
+from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import FoundCritical, StepError
 from steps.runbooks.check_all_clusters.step import check_all_clusters

@@ -13,9 +13,10 @@ from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding import recipient
 from steps.clients.mysql.connection import session
 from steps.cluster.changes.set_primary import require_settled
-from steps.cluster.cluster_set import METADATA, ClusterSet, read_cluster_set, require_writable
+from steps.cluster.cluster_set import ClusterSet, read_cluster_set, require_writable
 from steps.cluster.health.read_facts import read_facts
 from steps.cluster.operator.accounts import foreign_accounts
+from steps.cluster.operator.names import METADATA
 from steps.cluster.topology import read_topology
 from steps.cluster.waiting import read_settled_cluster
 from steps.core.errors import Refused, StepError, Temporary

@@ -9,8 +9,8 @@ import pytest
 from drill_facts import topology
 from fleet_help import add_cluster, add_namespace, declare
 
-from steps.clients.kube.client import Kube
 from steps.clients.kube.errors import error_for_status
+from steps.cluster.client import Kube
 from steps.cluster.cluster_set import ClusterSet
 from steps.cluster.policy.declared import read_declarations, with_declared
 from steps.core.errors import FoundCritical, Refused

@@ -13,8 +13,9 @@ import pytest
 from mysql_group import ROOT, SCHEMA, Server, mysql_group
 from platform_help import own_subnet
 
-from steps.clients.kube.client import ExecResult, Kube
+from steps.clients.kube.api import ExecResult
 from steps.clients.mysql.connection import Credentials, query
+from steps.cluster.client import Kube
 from steps.cluster.operator.old_volumes import OldVolumes, newest, refusal
 from steps.cluster.waiting import ClusterSnapshot
 from steps.core.errors import Refused, Temporary

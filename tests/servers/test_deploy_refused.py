@@ -10,7 +10,7 @@ import pytest
 from apiserver_help import ApiServer
 from waiting import eventually
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.core.errors import BadParameters
 from steps.runbooks.deploy_cluster.step import deploy_cluster

@@ -19,8 +19,8 @@ from soak import soak_but
 from waiting import eventually
 
 from steps.clients.kube import cordon
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.drills.faults.drain.fault import DrainNode, uncordon_all
@@ -279,7 +279,7 @@ def test_reap_uncordons_the_nodes_of_deleted_workflows(kube: Kube) -> None:
 
 KILLED = """
 import os, signal, sys
-from steps.clients.kube.client import Kube, connect
+from steps.cluster.client import Kube, connect
 from steps.clients.kube.cordon import Cordon, cordon
 from steps.cluster.locks import cluster_lock
 from steps.runs.rollback import step as undo

@@ -10,8 +10,9 @@ import drill_story as story
 import pytest
 from waiting import eventually
 
-from steps.clients.kube.client import ExecResult, Kube, Object
+from steps.clients.kube.api import ExecResult, Object
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.core.errors import StepError
 from steps.drills.faults.evidence import Evidence, ServerProcess
 from steps.drills.faults.fault import FaultContext

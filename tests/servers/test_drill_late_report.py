@@ -9,8 +9,8 @@ import pytest
 from click.testing import CliRunner
 from drill_story import measurement, verified
 
-from steps.clients.kube import client
 from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
 from steps.drills import measurement as measurements
 from steps.drills.measurement import Measurement, save_outputs
 from steps.drills.report.late_step import late_report

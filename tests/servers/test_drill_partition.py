@@ -13,9 +13,10 @@ import pytest
 from book_help import make_book
 from platform_help import own_subnet
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Credentials
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.core.errors import Refused, StepError
 from steps.drills.faults import partition

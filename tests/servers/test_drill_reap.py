@@ -10,7 +10,7 @@ from apiserver_help import ApiServer
 from book_help import make_book
 
 from steps.clients.kube import cordon
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
 from steps.core.errors import BadParameters, StepError
 from steps.runbooks.reap.step import reap

@@ -13,7 +13,7 @@ from reap_help import FAULT, drilled, noted, run
 from reap_help import kube as kube  # Imported as a pytest fixture.
 
 from steps.clients.kube import cordon
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.core.errors import Temporary
 from steps.core.polling import Clock, use_clock

@@ -9,8 +9,9 @@ from typing import Any, cast
 import drill_story as story
 import pytest
 
-from steps.clients.kube.client import ExecResult, Kube, Object
+from steps.clients.kube.api import ExecResult, Object
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.core.errors import StepError
 from steps.drills.faults.evidence import Evidence, Target
 from steps.drills.faults.fault import FaultContext

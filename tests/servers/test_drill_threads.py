@@ -10,8 +10,9 @@ from typing import Any, cast
 import pytest
 from waiting import eventually
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.core.errors import Temporary
 from steps.drills import abort_limits, sampler
 from steps.drills.abort_limits import KillSwitch

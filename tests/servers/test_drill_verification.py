@@ -8,9 +8,10 @@ from typing import Any, cast
 import pytest
 from mysql_group import MEMBER, ROOT, Server
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import close, query
 from steps.cluster import ledger as ledger_table
+from steps.cluster.client import Kube
 from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.verification import verify
 from steps.drills.workload.write_clients import ClientHistory, ClientRecord

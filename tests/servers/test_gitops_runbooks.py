@@ -12,7 +12,7 @@ from book_help import make_book
 from group_cluster import make_pod
 from mysql_group import ROOT, Server
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.config.stored import EXTRA_KEY
 from steps.cluster.locks import cluster_lock
 from steps.core.errors import Refused, StepError

@@ -11,8 +11,8 @@ from apiserver_help import pod
 from drill_facts import facts
 from reap_help import kube as kube  # Imported as a pytest fixture.
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.locks.hold import hold_lock

@@ -19,7 +19,7 @@ from platform_help import own_subnet
 from rbac_proxy import acting_as
 from roles_help import documents
 
-from steps.clients.kube.client import Kube, connect
+from steps.cluster.client import Kube, connect
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.runbooks.incident_report import collect
 from steps.runbooks.incident_report.collect import Collector

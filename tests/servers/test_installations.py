@@ -18,8 +18,9 @@ from steps.backups.binlogs.replay.plan import RecoveryTarget
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.origin import origin_fields
 from steps.backups.recovery.target import find_plan
-from steps.clients.kube import client, installation
+from steps.clients.kube import installation
 from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
 from steps.core.errors import BadParameters, Refused
 from steps.runbooks.prune_backups.record import PruneRecord, record_key
 from steps.runbooks.prune_backups.step import ANNOTATION, prune_backups

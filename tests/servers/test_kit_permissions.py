@@ -17,7 +17,7 @@ from rbac_proxy import acting_as
 from roles_help import documents
 
 from steps.clients.kube import cordon
-from steps.clients.kube.client import connect
+from steps.cluster.client import connect
 from steps.cluster.health.finding import UNKNOWN, health
 from steps.cluster.health.placement import judge_cordons
 from steps.cluster.health.read_kube import read_placement

@@ -10,8 +10,6 @@ from typing import Any
 import pytest
 from apiserver_help import ApiServer
 
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
 from steps.clients.kube.errors import (
     Conflict,
     Forbidden,
@@ -21,6 +19,8 @@ from steps.clients.kube.errors import (
     Unreachable,
     error_for_status,
 )
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.core.errors import BadParameters, Temporary
 

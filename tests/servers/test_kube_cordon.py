@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from killing import Killed
 
-from steps.clients.kube.client import Kube
 from steps.clients.kube.cordon import ANNOTATION, Cordon, cordon, cordons_of_namespace, is_cordoned, read, release
+from steps.cluster.client import Kube
 from steps.core.errors import Refused
 
 NODE = "worker"

@@ -10,9 +10,9 @@ import pytest
 from pods_help import Cluster, cluster, pod
 from waiting import FastClock, eventually
 
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
 from steps.clients.kube.errors import NotFound
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.drills.faults.drain.eviction import Action, Eviction, Policy, decide, describe_remaining, drain, pods_on
 from tiphys.local.platform.access import write_kubeconfig
 

@@ -21,8 +21,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from steps.clients.kube import client
 from steps.clients.kube.errors import Unreachable
+from steps.cluster import client
 
 PEM = serialization.Encoding.PEM
 

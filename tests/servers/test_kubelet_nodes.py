@@ -8,7 +8,7 @@ from typing import Any
 from apiserver_help import ApiServer
 from kubernetes import client, config
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from tiphys.local.kubelet.nodes import node_object
 
 

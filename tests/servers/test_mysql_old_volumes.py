@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.operator.old_volumes import describe_old_data, leftover_claims, unused_claims
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 

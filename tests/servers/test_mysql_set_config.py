@@ -14,9 +14,9 @@ from group_kubelet import Kubelet, leave, primary, started
 from mysql_group import ROOT, SETTINGS, Server
 from waiting import eventually
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import close, query
 from steps.cluster.changes import down_members
+from steps.cluster.client import Kube
 from steps.cluster.config.stored import EXTRA_KEY, StoredConfig, read
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.waiting_rollback import after_rebuild

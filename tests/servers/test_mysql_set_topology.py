@@ -19,9 +19,9 @@ from group_cluster import servers as servers  # Imported as a pytest fixture.
 from mysql_group import REPLICATION, ROOT, Server
 from waiting import eventually
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import close, query
 from steps.cluster import waiting
+from steps.cluster.client import Kube
 from steps.cluster.group_mode import plan as topology_plan
 from steps.cluster.group_mode.plan import Server as Said
 from steps.cluster.group_mode.plan import numbering

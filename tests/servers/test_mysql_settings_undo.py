@@ -8,9 +8,9 @@ import mysql.connector
 import pytest
 from reap_help import kube as kube  # Imported as a pytest fixture.
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql import connection
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.cluster.config.stored import StoredConfig
 from steps.core.errors import Temporary
 from steps.runbooks.set_config import step as set_config

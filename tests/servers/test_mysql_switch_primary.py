@@ -17,9 +17,9 @@ from http_help import Quiet, serving
 from mysql_group import Server
 from switch_help import NO_APP, switch
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import close, query
 from steps.cluster import ledger as ledger_table
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.topology import read_topology
 from steps.core.errors import BadParameters, Refused, StepError, Temporary

@@ -18,10 +18,10 @@ from router_help import router
 from tls_help import SERVICE, Present, cipher, credentials_for, issued
 from tls_help import present as present  # Imported as a pytest fixture.
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import SERVER_PORT, query, require_verified_router, session
 from steps.clients.mysql.tls import VARIABLE, Trust, host_names, is_required
 from steps.cluster import tls
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.spec import scratch_tls
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret

@@ -15,9 +15,9 @@ from tls_help import Present, cipher, credentials_for, issued
 from tls_help import present as present  # Imported as a pytest fixture.
 
 from steps.backups.scratch.cluster import create_or_resume
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import SERVER_PORT, session
 from steps.clients.mysql.tls import SETTING, VARIABLE
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Refused, StepError

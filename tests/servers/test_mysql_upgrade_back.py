@@ -9,7 +9,7 @@ import pytest
 from reap_help import drilled, noted, run
 from reap_help import kube as kube  # Imported as a pytest fixture.
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.operator.images import pause_updates, resume_updates, updates_paused
 from steps.cluster.topology import Member, Topology

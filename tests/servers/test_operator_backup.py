@@ -28,12 +28,12 @@ from steps.backups.dumps.server_schema import Selection
 from steps.backups.dumps.source import FolderSource
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import Credentials, query, session
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.settings import Settings
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.operator.accounts import names_in_secrets
 from steps.cluster.topology import read_topology
 from steps.core.errors import BadParameters, StepError, TimedOut

@@ -10,7 +10,8 @@ from book_help import make_book
 
 from steps.backups.scratch.cluster import create_or_resume, scratch_name
 from steps.backups.scratch.records import VerificationRequest
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
+from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.spec.source import SourceSpec
 from steps.runbooks.deploy_cluster.step import create_or_update

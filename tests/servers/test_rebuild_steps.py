@@ -11,11 +11,11 @@ from killing import Killed
 from mysql_group import FORGET, GROUP, REGISTER, THREE
 from roles_help import may
 
-from steps.clients.kube.client import CLUSTER_LABEL, Kube
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_terminating
 from steps.clients.mysql import held_gtids
 from steps.clients.mysql.connection import query
+from steps.cluster.client import CLUSTER_LABEL, Kube
 from steps.cluster.health import read_facts
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.waiting_rollback import waiting

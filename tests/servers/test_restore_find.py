@@ -9,8 +9,8 @@ import pytest
 
 from steps.backups.dumps.layout import INSTANCE, backup_prefix
 from steps.backups.loading import cloning
-from steps.clients.kube import client
 from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
 from steps.core.errors import Refused
 from steps.runbooks.restore import find_backup as module
 from steps.runbooks.restore.find_backup import find_backup

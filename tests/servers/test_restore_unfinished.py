@@ -17,8 +17,8 @@ from steps.backups.catalog.leases import active_leases
 from steps.backups.loading import stored_request as restore_request
 from steps.backups.loading import unfinished as restore_unfinished
 from steps.backups.physical.seeding import choice, seed
-from steps.clients.kube.client import CLUSTER_LABEL
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.client import CLUSTER_LABEL
 from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST
 from steps.core.errors import BadParameters, Refused
 from steps.runbooks.backup.step import backup

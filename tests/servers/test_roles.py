@@ -14,7 +14,8 @@ from scratch_help import NAMESPACE, claim, order, workflow
 
 from steps.backups.scratch import cluster as scratch_cluster
 from steps.backups.scratch.cluster import create_or_resume
-from steps.clients.kube.client import CLUSTER_WIDE, RESOURCES, Kube
+from steps.clients.kube.api import CLUSTER_WIDE
+from steps.cluster.client import RESOURCES, Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.runbook import runbook_modules
 from steps.runbooks.reap.step import reap
@@ -168,6 +169,9 @@ This covers only the resource types for which a Role lists `resourceNames`.
 
 FIXED = {
     "cluster": [("GET", "innodbclusters", "x"), ("GET", "innodbclusters", "")],
+    "find_cluster": [("GET", "innodbclusters", "x")],
+    "clusters": [("GET", "innodbclusters", "")],
+    "patch_cluster": [("PATCH", "innodbclusters", "x")],
     "servers": [("GET", "pods", "")],
     "routers": [("GET", "pods", "")],
     "secret": [("GET", "secrets", "x")],
@@ -205,11 +209,15 @@ def find_requests(file: Path) -> Iterator[tuple[str, str, str]]:
             yield from FIXED[called]
         elif called in VERBS:
             first, *others = node.args
-            known = [str(first.value)] if isinstance(first, ast.Constant) else VARIABLES[module, ast.unparse(first)]
+            known = [str(first.value)] if isinstance(first, ast.Constant) else variable(module, ast.unparse(first))
             for resource in known:
                 method, _, rest = VERBS[called].partition(" ")
                 name = NAMES.get(resource, {}).get(ast.unparse(others[0]), "x") if others else "x"
                 yield method, resource, rest and name
+
+
+def variable(module: str, name: str) -> list[str]:
+    return {"CLUSTERS": ["innodbclusters"], "BACKUPS": ["mysqlbackups"]}.get(name) or VARIABLES[module, name]
 
 
 def path(resource: str, rest: str) -> str:

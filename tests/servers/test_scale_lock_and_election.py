@@ -12,11 +12,11 @@ from group_cluster import servers as servers  # Imported as a pytest fixture.
 from mysql_group import ROOT, Server
 from switch_help import switch
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import close, query
 from steps.cluster.changes import restart
 from steps.cluster.changes.restart_plan import Method, RestartOptions
 from steps.cluster.changes.set_primary import move_primary
+from steps.cluster.client import Kube
 from steps.cluster.group_mode.switch import choose
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.hold import hold_lock

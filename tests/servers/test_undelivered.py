@@ -11,7 +11,7 @@ from apiserver_help import ApiServer
 from click.testing import CliRunner
 from dead_letter_help import letter, run
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.runbooks.reap import step as reaping
 from steps.runbooks.reap.dead_letters import LABEL, matches_run, read
 from steps.runbooks.reap.step import reap

@@ -12,8 +12,8 @@ from scratch_help import NAMESPACE, claim, order, workflow
 
 from steps.backups.scratch import cluster as verify_scratch
 from steps.backups.scratch.cluster import LABEL, create_or_resume, orphans, remove, scratch_cluster, scratch_name
-from steps.clients.kube.client import Kube
 from steps.clients.kube.workflows import OVER
+from steps.cluster.client import Kube
 from steps.cluster.locks import journal
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.locks.journal import JOURNAL_CONFIGMAP

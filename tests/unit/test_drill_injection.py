@@ -12,8 +12,8 @@ import pytest
 from drill_facts import facts
 from waiting import eventually
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.core.errors import Refused, Temporary
 from steps.drills.faults.evidence import Target
 from steps.drills.faults.fault import Fault, FaultContext

@@ -9,8 +9,9 @@ import drill_story as story
 import pytest
 from drill_facts import facts, topology
 
-from steps.clients.kube.client import ExecResult, Kube
+from steps.clients.kube.api import ExecResult
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.core.errors import StepError
 from steps.drills.faults import outage as outage_faults
 from steps.drills.faults.evidence import Target, new_primary, quorum_loss

@@ -8,9 +8,10 @@ from typing import cast
 import pytest
 from drill_facts import topology
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import TooManyRequests
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.cluster.topology import Topology
 from steps.drills.faults.drain import spread
 from steps.drills.faults.drain.spread import ColocatedMember, colocated_members

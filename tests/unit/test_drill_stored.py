@@ -11,7 +11,7 @@ import json
 from pathlib import Path
 from typing import Any, cast
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
 from steps.drills import measurement
 from steps.drills.report import result

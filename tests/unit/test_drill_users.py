@@ -7,7 +7,7 @@ from typing import Any, cast
 import click
 import pytest
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.core.errors import BadParameters
 from steps.drills.workload import http_clients
 from steps.drills.workload.app_endpoint import ANNOTATION, APP_URL, AppEndpoint, find_app_endpoint

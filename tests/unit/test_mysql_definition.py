@@ -8,7 +8,7 @@ from typing import Any, cast
 import click
 import pytest
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import (
     SETTINGS,
     ClusterRequest,

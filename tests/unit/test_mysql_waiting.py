@@ -9,9 +9,9 @@ from typing import Any, cast
 
 import pytest
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import waiting
+from steps.cluster.client import Kube
 from steps.cluster.topology import Member, View, majority_topology
 from steps.cluster.waiting import ClusterSnapshot, wait_until
 from steps.core.errors import TimedOut

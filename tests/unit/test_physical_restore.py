@@ -203,7 +203,7 @@ def test_timeout_counts_against_a_backup_only_after_data_was_sent(
     order = record.VerificationRequest("run", "ns", "shop", "b", "s3://b", "full", at, method="physical")
     (tmp_path / "order").write_bytes(record.dump_record(order))
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
-    monkeypatch.setattr("steps.clients.kube.client.connect", lambda _: None)
+    monkeypatch.setattr("steps.cluster.client.connect", lambda _: None)
     monkeypatch.setattr("steps.backups.scratch.load.clone_scratch", lambda *_: wait_for_clone(idle_donor(sent=sent)))
     restored = record.load_record(record.RestoreResult, verify_restore.function("ns", tmp_path / "order").restoration)
     scratch = record.ScratchTimes("scratch", at, at, "8.4.2", 1)

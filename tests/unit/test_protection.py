@@ -9,9 +9,9 @@ import pytest
 from engine_simulation import End, Play, World
 
 from steps import cli
-from steps.clients.kube import client
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.workflows import outputs_of, resume_patch, suspended_nodes
+from steps.cluster import client
 from steps.cluster.policy import protection
 from steps.cluster.policy.declaration import PROTECTED
 from steps.core.declare import StepCommand

@@ -22,9 +22,10 @@ from steps.backups.scratch.records import (
     load_record,
 )
 from steps.core.errors import BadParameters
+from steps.core.report.text import format_bytes, format_duration
 from steps.runbooks.verify_backup import page as verify_page
 from steps.runbooks.verify_backup.report import summary
-from steps.runbooks.verify_backup.verdict import format_bytes, format_duration, judge
+from steps.runbooks.verify_backup.verdict import judge
 
 
 def with_table(**changed: Any) -> DataResult:

@@ -8,10 +8,10 @@ from typing import cast
 import click
 
 from steps.backups.binlogs.archive.layout import Archive, Extent
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.core.polling import poll
 from tiphys.runs.api import Cluster

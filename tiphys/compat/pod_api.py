@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 from urllib.error import HTTPError
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.connection import NoAnswer, read_body
 from steps.core.polling import poll
 from tiphys.local.containers.helper import PATIENCE_SECONDS, PodsKube, connect

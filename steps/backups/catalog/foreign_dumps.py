@@ -16,9 +16,10 @@ from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.dumps.layout import DONE, INSTANCE
 from steps.backups.dumps.mysqlbackup import PLURAL, MySQLBackupStatus
 from steps.backups.dumps.source import S3Source
-from steps.clients.kube.client import Kube, Object
-from steps.clients.mysql.connection import query
+from steps.clients.kube.api import Object
+from steps.clients.mysql.connection import Connection, query
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.client import Kube
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME, Text
@@ -101,7 +102,7 @@ def find_foreign(kube: Kube, bucket: Bucket, backup: str) -> S3Source:
     return ForeignSource(dump_bucket, prefix)
 
 
-def log_disabled_events(connection: Any, why: str = "the dump was taken on a secondary") -> list[str]:
+def log_disabled_events(connection: Connection, why: str = "the dump was taken on a secondary") -> list[str]:
     """Log and return the events whose status is REPLICA_SIDE_DISABLED.
 
     All events in a dump of a secondary have this status, so the dump does not show which were enabled on the primary.

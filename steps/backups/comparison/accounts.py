@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from typing import Any
 
 from steps.backups.comparison.definitions import describe_difference, objects_of
 from steps.backups.dumps import ddl_writer
@@ -13,12 +12,12 @@ from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.dumps.row_reader import SESSION_SQL
 from steps.backups.loading.grants import object_of_grant, split_grant
 from steps.backups.loading.objects import restorable_accounts
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 
 PASSWORD_HASH = re.compile(r" AS (0x[0-9A-F]+|'(?:[^'\\]|''|\\.)*')", re.IGNORECASE)
 
 
-def compare_accounts(connection: Any, plan: RestorePlan, known: Iterable[str] = ()) -> list[str]:
+def compare_accounts(connection: Connection, plan: RestorePlan, known: Iterable[str] = ()) -> list[str]:
     """Return one sentence for each difference between accounts. The sentences never contain password hashes.
 
     Args:

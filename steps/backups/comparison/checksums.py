@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from steps.backups.dumps.columns import Column, as_text
 from steps.backups.dumps.key_ranges import KeyRange, Value, can_split_by, parse_value, value_sql
 from steps.backups.dumps.row_reader import TableSource
-from steps.clients.mysql.connection import query, quoted, refuses_statement
+from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
 from steps.core.errors import StepError
 from steps.core.log import progress
 from steps.core.rate_limit import RateLimiter
@@ -87,7 +87,7 @@ def _size_sql(column: Column) -> str:
     return f"IFNULL({'JSON_STORAGE_SIZE' if kind == 'json' else 'LENGTH'}({quoted(column.name)}), 0)"
 
 
-def read_checksum(connection: Any, table: TableSource, keys: KeyRange) -> Checksum:
+def read_checksum(connection: Connection, table: TableSource, keys: KeyRange) -> Checksum:
     """Return the checksum of a key range. The connection must have run `SESSION_SQL`.
 
     Raises:
@@ -116,7 +116,7 @@ class _Walker:
         self._low: tuple[Value, ...] | None = ()
         self._lock = threading.Lock()
 
-    def next_range(self, connection: Any) -> KeyRange | None:
+    def next_range(self, connection: Connection) -> KeyRange | None:
         """Return the next key range, or None at the end of the table or after an error."""
         with self._lock:
             low = self._low
@@ -126,7 +126,7 @@ class _Walker:
             self._low = high or None
             return KeyRange(low, high, inclusive=False)
 
-    def _boundary(self, connection: Any, low: tuple[Value, ...]) -> tuple[Value, ...]:
+    def _boundary(self, connection: Connection, low: tuple[Value, ...]) -> tuple[Value, ...]:
         table, rows = self.found.table, self._rows
         select = f"SELECT {', '.join(map(value_sql, self._key))} FROM {table.origin}{table.where(KeyRange(low))}"
         while found := query(connection, f"{select}{table.order} LIMIT {rows}, 1"):
@@ -162,11 +162,11 @@ def checksum_snapshot(
     walkers = [_Walker(table, range_bytes) for table in tables]
     lock, stopped = threading.Lock(), threading.Event()
 
-    def read_range(connection: Any, walker: _Walker) -> Checksum | None:
+    def read_range(connection: Connection, walker: _Walker) -> Checksum | None:
         keys = walker.next_range(connection)
         return None if keys is None else read_checksum(connection, walker.found.table, keys)
 
-    def work(connection: Any) -> None:
+    def work(connection: Connection) -> None:
         query(connection, "SAVEPOINT unlocked")
         for walker in walkers:
             while not stopped.is_set():
@@ -187,7 +187,7 @@ def checksum_snapshot(
     return [walker.found for walker in walkers]
 
 
-def checksum_again(connections: Sequence[Any], tables: Sequence[TableChecksums]) -> list[TableChecksums]:
+def checksum_again(connections: Sequence[Connection], tables: Sequence[TableChecksums]) -> list[TableChecksums]:
     """Compute checksums on the restored copy, using the same columns and key ranges as the source's `tables`.
 
     The copy's data must not change during the call.
@@ -205,7 +205,7 @@ def checksum_again(connections: Sequence[Any], tables: Sequence[TableChecksums])
     )
     lock, stopped = threading.Lock(), threading.Event()
 
-    def work(connection: Any) -> None:
+    def work(connection: Connection) -> None:
         for found, keys in todo:
             if stopped.is_set():
                 return
@@ -232,10 +232,10 @@ def _try(found: TableChecksums, read: Callable[..., Checksum | None], *arguments
         return None
 
 
-def _on_each(connections: Sequence[Any], work: Callable[[Any], None], stopped: threading.Event) -> None:
+def _on_each(connections: Sequence[Connection], work: Callable[[Any], None], stopped: threading.Event) -> None:
     """Run `work` on each connection in its own thread. If any thread fails, set `stopped` and raise its error."""
 
-    def run(connection: Any) -> None:
+    def run(connection: Connection) -> None:
         try:
             work(connection)
         except BaseException:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import groupby
-from typing import Any
 
 from steps.backups.dumps import ddl_writer
 from steps.backups.dumps.ddl_reader import CREATE_SCHEMA, Statement, statements
@@ -13,7 +12,7 @@ from steps.backups.dumps.metadata import RestorePlan, SchemaPlan
 from steps.backups.dumps.row_reader import SESSION_SQL
 from steps.backups.loading.adapt_program import with_reads_sql_data
 from steps.backups.loading.adapt_table import for_target
-from steps.clients.mysql.connection import query, quoted, refuses_statement, unquoted
+from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement, unquoted
 
 SHOWN = 100
 """Length of the excerpts shown when two definitions differ. Each excerpt starts just before the difference."""
@@ -32,7 +31,7 @@ _SPACE = re.compile(r"(`[^`\n]*`|'(?:[^'\\\r\n]|\\.)*')|\s+")
 _FOREIGN = re.compile(r"  CONSTRAINT `(?:[^`]|``)*` FOREIGN KEY ")
 
 
-def compare_definitions(connection: Any, plan: RestorePlan) -> dict[str, list[str]]:
+def compare_definitions(connection: Connection, plan: RestorePlan) -> dict[str, list[str]]:
     """Return a sentence for each definition that differs from the backup, grouped by object type.
 
     Missing objects are ignored, because `compare_names` reports them. The connection's session settings are changed.
@@ -74,7 +73,9 @@ def _objects(schema: SchemaPlan) -> Iterator[tuple[str, str, list[Statement]]]:
         yield "view", view.name.removeprefix(f"{schema.name}."), list(statements(view.ddl))
 
 
-def show_definition(connection: Any, schema: str, kind: str, name: str, *, invisible_key: bool) -> list[Statement]:
+def show_definition(
+    connection: Connection, schema: str, kind: str, name: str, *, invisible_key: bool
+) -> list[Statement]:
     """Return an object's SQL as the server reports it, or an empty list if the object does not exist."""
     import mysql.connector
 
@@ -107,7 +108,7 @@ def show_definition(connection: Any, schema: str, kind: str, name: str, *, invis
         raise
 
 
-def read_collations(connection: Any) -> dict[str, str]:
+def read_collations(connection: Connection) -> dict[str, str]:
     """Return the default collation of each character set."""
     return {str(name): str(collation) for name, collation in query(connection, _COLLATIONS)}
 

@@ -23,7 +23,7 @@ from steps.backups.dumps.server_schema import (
     read_schemas,
 )
 from steps.backups.dumps.table_definition import read_exact_definition
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 from steps.cluster.operator.accounts import names_on_server
 
 _USER_COLUMNS = f"information_schema.columns WHERE table_schema NOT IN {SYSTEM_SCHEMAS}"
@@ -83,7 +83,7 @@ class Inventory:
         return TableSource(table.schema, table.name, stored, table.read_order)
 
 
-def read_inventory(connection: Any, selection: Selection) -> Inventory:
+def read_inventory(connection: Connection, selection: Selection) -> Inventory:
     """Read the selected objects and accounts.
 
     The caller must prevent concurrent DDL. This function changes session variables.
@@ -121,14 +121,14 @@ def _names(schema: SchemaInfo) -> Iterator[ObjectName]:
         yield from (ObjectName(kind, schema.name, name) for name in names)
 
 
-def _definition(connection: Any, name: ObjectName) -> list[Statement]:
+def _definition(connection: Connection, name: ObjectName) -> list[Statement]:
     # `show_definition` may scan a table's rows, which is too slow under the instance lock, so avoid it for tables.
     if name.kind == "table":
         return [Statement(read_exact_definition(connection, name.schema, name.name))]
     return show_definition(connection, name.schema, name.kind, name.name or name.schema, invisible_key=True)
 
 
-def read_versions(connection: Any, tables: Iterable[ObjectName]) -> dict[ObjectName, TableVersion]:
+def read_versions(connection: Connection, tables: Iterable[ObjectName]) -> dict[ObjectName, TableVersion]:
     """Return the current `TableVersion` fingerprint of each table. This is safe to call while DDL is running.
 
     The fingerprint includes InnoDB's table IDs, which reveal changes that column definitions do not: swapped tables,

@@ -34,6 +34,7 @@ from steps.backups.dumps.source_settings import SourceSettings, read_settings
 from steps.backups.dumps.stored_columns import read_time_zone
 from steps.backups.encryption import Cipher, Keyring
 from steps.clients.kube.installation import installation_id
+from steps.clients.mysql.connection import Connection
 from steps.clients.s3.bucket import Bucket, ObjectExists
 from steps.cluster.restores.scope import read_existing_objects
 from steps.core.errors import Temporary
@@ -237,7 +238,7 @@ def _has_libraries(catalog: list[SchemaInfo]) -> bool:
 
 def _write_schema(
     files: SmallFiles,
-    connection: Any,
+    connection: Connection,
     header: ddl_writer.Header,
     options: DumpOptions,
     schema: SchemaInfo,
@@ -273,7 +274,7 @@ def _write_schema(
 
 def _write_table(
     files: SmallFiles,
-    connection: Any,
+    connection: Connection,
     header: ddl_writer.Header,
     table: TableInfo,
     names: BaseNameMap,

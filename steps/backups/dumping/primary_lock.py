@@ -8,11 +8,10 @@ from __future__ import annotations
 import threading
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from typing import Any
 
 from steps.backups.dumping.snapshot import lock_instance
 from steps.backups.dumping.watchdog import CHECK_SECONDS, in_background, read_waiters
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.primary_change import is_switching_over
 from steps.cluster.topology import Member
 from steps.core.errors import StepError
@@ -74,7 +73,7 @@ def block_ddl(primary: Member, sources: Iterable[Member], credentials: Credentia
         yield
 
 
-def _reason_to_release(connection: Any) -> str:
+def _reason_to_release(connection: Connection) -> str:
     if is_switching_over(connection) or query(connection, _BECOMING_READ_ONLY)[0][0]:
         return "the server is becoming read-only"
     if any(each.is_applier or each.is_maintenance for each in read_waiters(connection, [connection.connection_id])):

@@ -23,7 +23,7 @@ from typing import Any, NamedTuple
 
 from steps.backups.dumping.watchdog import mark_sessions, watch_snapshot
 from steps.backups.dumps.row_reader import SESSION_SQL
-from steps.clients.mysql.connection import Credentials, query, session
+from steps.clients.mysql.connection import Connection, Credentials, query, session
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.polling import poll
@@ -76,7 +76,7 @@ class Snapshot:
         locked_at: `time.monotonic()` when the instance lock was granted.
     """
 
-    control: Any
+    control: Connection
     readers: list[Any]
     server: str
     version: str
@@ -185,17 +185,17 @@ def has_exact_log_status(version: str) -> bool:
     return number >= (9, 6) or (8, 0, 44) <= number < (8, 1)
 
 
-def _read_log_status(control: Any) -> LogStatus:
+def _read_log_status(control: Connection) -> LogStatus:
     status = json.loads(query(control, "SELECT LOCAL FROM performance_schema.log_status")[0][0])
     gtids = str(status["gtid_executed"]).replace("\n", "")
     return LogStatus(gtids, str(status.get("binary_log_file", "")), int(status.get("binary_log_position", 0)))
 
 
-def _begin(worker: Any) -> None:
+def _begin(worker: Connection) -> None:
     query(worker, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
 
 
-def _begin_between_commits(control: Any, workers: list[Any], what: str, *, exact: bool) -> LogStatus:
+def _begin_between_commits(control: Connection, workers: list[Any], what: str, *, exact: bool) -> LogStatus:
     """Start all snapshot transactions in a gap between commits, and return the log status at that point.
 
     A transaction is written to the binary log before it becomes visible. The snapshots are therefore identical under
@@ -228,7 +228,7 @@ def _begin_between_commits(control: Any, workers: list[Any], what: str, *, exact
     )
 
 
-def lock_instance(control: Any, timeout: float, what: str) -> None:
+def lock_instance(control: Connection, timeout: float, what: str) -> None:
     """Take the instance backup lock once no DDL is running. New DDL can run between attempts.
 
     Raises:

@@ -9,20 +9,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any
 
 from steps.backups.dumping.chunks import IntegerRange, plan_ranges, rows_per_chunk
 from steps.backups.dumps.columns import as_text
 from steps.backups.dumps.key_ranges import KeyRange, can_split_by, parse_value, value_sql
 from steps.backups.dumps.row_reader import TableSource
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 
 MIN_TRUSTED_ROWS = 1000
 """Smallest row estimate that is trusted. The statistics of a newly filled table can report 0 rows."""
 
 
 def split_table(
-    connection: Any, source: TableSource, rows: int, row_bytes: int, bytes_per_chunk: int
+    connection: Connection, source: TableSource, rows: int, row_bytes: int, bytes_per_chunk: int
 ) -> Iterator[tuple[KeyRange, int]]:
     """Yield the key ranges of a table in order, each with its estimated row count.
 
@@ -48,7 +47,7 @@ def can_split(source: TableSource) -> bool:
 
 
 def _split_by_integers(
-    connection: Any, source: TableSource, rows: int, row_bytes: int, bytes_per_chunk: int
+    connection: Connection, source: TableSource, rows: int, row_bytes: int, bytes_per_chunk: int
 ) -> Iterator[tuple[KeyRange, int]]:
     key = quoted(source.key[0].name)
     low, high = query(connection, f"SELECT MIN({key}), MAX({key}) FROM {source.origin}")[0]
@@ -73,7 +72,7 @@ def _split_by_integers(
 
 
 def _split_by_counting(
-    connection: Any, source: TableSource, bounds: KeyRange, chunk_rows: int
+    connection: Connection, source: TableSource, bounds: KeyRange, chunk_rows: int
 ) -> Iterator[tuple[KeyRange, int]]:
     """Split a key range by scanning the primary key and cutting after every `chunk_rows` rows.
 

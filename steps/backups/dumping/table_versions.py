@@ -14,7 +14,7 @@ from typing import Any
 
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.backups.dumps.columns import as_text
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 
 Table = tuple[str, str]
 Storage = frozenset[tuple[Any, ...]]
@@ -29,7 +29,7 @@ _ENCODED = re.compile(r"@(?:[0-9a-f]{4}|..)")
 _NO_SUCH_TABLE = frozenset({1049, 1146})
 
 
-def read_storage(connection: Any, tables: Iterable[Table]) -> dict[Table, Storage]:
+def read_storage(connection: Connection, tables: Iterable[Table]) -> dict[Table, Storage]:
     """Return InnoDB's IDs and row versions for each table and its partitions.
 
     Tables whose names differ only in case or in special characters share one result.
@@ -44,12 +44,12 @@ def read_storage(connection: Any, tables: Iterable[Table]) -> dict[Table, Storag
     }
 
 
-def read_table_versions(connection: Any, tables: Iterable[Table]) -> Versions:
+def read_table_versions(connection: Connection, tables: Iterable[Table]) -> Versions:
     """Return the current column definitions and storage of each table."""
     return {table: (_columns(connection, table), ids) for table, ids in read_storage(connection, tables).items()}
 
 
-def _columns(connection: Any, table: Table) -> list[bytes]:
+def _columns(connection: Connection, table: Table) -> list[bytes]:
     import mysql.connector
 
     try:
@@ -73,7 +73,7 @@ class TableLocks:
     The locks prevent DDL between a read and its check, so DDL on a table that was read completely does no harm.
     """
 
-    def __init__(self, connection: Any, versions: Versions) -> None:
+    def __init__(self, connection: Connection, versions: Versions) -> None:
         self._connection, self._versions = connection, versions
         self._held: set[Table] = set()
         self._next_check = 0.0

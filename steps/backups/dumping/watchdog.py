@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, NamedTuple
 
-from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, Credentials, query, session
+from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, Connection, Credentials, query, session
 from steps.cluster.operator.accounts import is_internal
 from steps.cluster.primary_change import is_primary_lost, is_switching_over
 from steps.core.errors import StepError, Temporary
@@ -54,7 +54,7 @@ class Waiter(NamedTuple):
     is_exclusive: bool
 
 
-def read_waiters(connection: Any, holders: Collection[int]) -> list[Waiter]:
+def read_waiters(connection: Connection, holders: Collection[int]) -> list[Waiter]:
     """Return the other sessions that wait for an object on which the sessions `holders` have a lock."""
     waiting = {int(row[0]) for row in query(connection, _WAITING)} - set(holders)
     if not waiting or not holders:
@@ -107,7 +107,7 @@ def watch_snapshot(
         if reasons:
             raise SnapshotLost(f"The snapshot of {what} was ended because {reasons[0]}. Run it again.")
 
-    def watch(connection: Any, stopped: threading.Event) -> None:
+    def watch(connection: Connection, stopped: threading.Event) -> None:
         unblocked_at = time.monotonic()
         while not stopped.wait(CHECK_SECONDS):
             holders = sessions(connection)
@@ -135,7 +135,7 @@ def watch_snapshot(
             raise
 
 
-def _reason_to_end(connection: Any, waiters: list[Waiter], blocked_seconds: float) -> str:
+def _reason_to_end(connection: Connection, waiters: list[Waiter], blocked_seconds: float) -> str:
     if is_switching_over(connection):
         return "a switchover must not wait for its transactions"
     if any(waiter.is_maintenance for waiter in waiters):

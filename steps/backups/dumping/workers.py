@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import count
 from threading import Condition
-from typing import Any
 
 from steps.backups.dumping.split_table import can_split, split_table
 from steps.backups.dumping.table_versions import TableLocks, Versions, table_changed
@@ -15,7 +14,7 @@ from steps.backups.dumping.writer import BackupWriter
 from steps.backups.dumps.key_ranges import KeyRange
 from steps.backups.dumps.layout import Chunk
 from steps.backups.dumps.row_reader import Block, TableSource, read_rows
-from steps.clients.mysql.connection import refuses_statement, translate_error
+from steps.clients.mysql.connection import Connection, refuses_statement, translate_error
 from steps.core.errors import StepError
 
 SMALL_TASK_BYTES = 500_000
@@ -120,7 +119,7 @@ class Reader:
 
     def __init__(
         self,
-        connection: Any,
+        connection: Connection,
         work: TaskQueue,
         writer: BackupWriter,
         bytes_per_chunk: int,

@@ -10,7 +10,7 @@ from typing import Any
 from steps.backups.dumps.columns import as_text
 from steps.backups.dumps.server_schema import SchemaInfo
 from steps.backups.dumps.table_definition import read_exact_definition
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 from steps.core.errors import StepError
 from steps.core.log import log
 
@@ -43,7 +43,7 @@ def _title(text: str) -> str:
     return f"\n--\n{_comment(f'-- {text}')}\n--\n\n"
 
 
-def _show_create(connection: Any, sql: str) -> dict[str, str]:
+def _show_create(connection: Connection, sql: str) -> dict[str, str]:
     """Run a SHOW CREATE statement and return its row as a dict."""
     cursor = connection.cursor()
     try:
@@ -59,7 +59,7 @@ def _text(value: Any) -> str:
     return "" if value is None else as_text(value)
 
 
-def table(connection: Any, header: Header, schema: str, name: str) -> str:
+def table(connection: Connection, header: Header, schema: str, name: str) -> str:
     """Return the content of ``S@T.sql``, which creates a table."""
     created = _show_create(connection, f"SHOW CREATE TABLE {quoted(schema)}.{quoted(name)}")["Create Table"]
     if "?" in created:
@@ -78,7 +78,7 @@ def table(connection: Any, header: Header, schema: str, name: str) -> str:
 _LISTED = re.compile(r"^  (`(?:[^`]|``)*`) (?:enum|set)\(.*\?", re.MULTILINE)
 
 
-def _check_labels(connection: Any, schema: str, name: str, created: str) -> None:
+def _check_labels(connection: Connection, schema: str, name: str, created: str) -> None:
     """Verify that SHOW CREATE TABLE did not replace emoji in ENUM and SET values with question marks.
 
     Raises:
@@ -95,7 +95,7 @@ def _check_labels(connection: Any, schema: str, name: str, created: str) -> None
             )
 
 
-def view_placeholder(connection: Any, header: Header, schema: str, name: str) -> str:
+def view_placeholder(connection: Connection, header: Header, schema: str, name: str) -> str:
     """Return the content of ``S@V.pre.sql``, a placeholder view with the same columns for other views to reference."""
     rows = query(
         connection,
@@ -120,7 +120,7 @@ def view_placeholder(connection: Any, header: Header, schema: str, name: str) ->
     )
 
 
-def view(connection: Any, header: Header, schema: str, name: str) -> str:
+def view(connection: Connection, header: Header, schema: str, name: str) -> str:
     """Return the content of ``S@V.sql``, which creates a view."""
     # USE makes the server omit the schema name from the definition, so the view can be loaded into another schema.
     query(connection, f"USE {quoted(schema)}")
@@ -149,7 +149,7 @@ _VARIABLES = (
 )
 
 
-def _session_settings(connection: Any, schema: str, row: Mapping[str, str], end: str) -> tuple[str, str]:
+def _session_settings(connection: Connection, schema: str, row: Mapping[str, str], end: str) -> tuple[str, str]:
     """Return the SQL that sets a stored program's session variables, and the SQL that restores them."""
     # Declare utf8mb4, the encoding of this file, regardless of the character set that the program was created with.
     values = {"character_set_client": "utf8mb4", "character_set_results": "utf8mb4"}
@@ -178,7 +178,7 @@ def _alter_collation(schema: str, collation: str) -> str:
 _ESCAPES = str.maketrans({"\\": r"\\", "\n": r"\n", "\r": r"\r", "\0": r"\0"})
 
 
-def _show_program(connection: Any, kind: str, name: str) -> dict[str, str]:
+def _show_program(connection: Connection, kind: str, name: str) -> dict[str, str]:
     """Run SHOW CREATE for a library, event or routine in the default schema.
 
     The server adds backslash escapes to the COMMENT clause even under NO_BACKSLASH_ESCAPES. This function removes them.
@@ -206,7 +206,7 @@ def _definition(row: Mapping[str, str], key: str, description: str) -> str:
 
 
 def schema(
-    connection: Any,
+    connection: Connection,
     header: Header,
     name: str,
     *,
@@ -229,7 +229,7 @@ def schema(
 
 
 def schema_files(
-    connection: Any, header: Header, info: SchemaInfo, enabled: frozenset[str], *, multifile: bool
+    connection: Connection, header: Header, info: SchemaInfo, enabled: frozenset[str], *, multifile: bool
 ) -> dict[str, str]:
     """Return the content of a schema's SQL files, by file name suffix.
 
@@ -255,7 +255,7 @@ def _heading(object_type: str, schema: str) -> str:
     return f"\n--\n{_comment(f'-- Dumping {object_type} for database {schema!r}')}\n--\n"
 
 
-def _libraries(connection: Any, schema: str, names: Sequence[str]) -> str:
+def _libraries(connection: Connection, schema: str, names: Sequence[str]) -> str:
     text = _heading("libraries", schema) if names else ""
     for name in names:
         row = _show_program(connection, "Library", name)
@@ -269,7 +269,7 @@ def _libraries(connection: Any, schema: str, names: Sequence[str]) -> str:
     return text
 
 
-def _events(connection: Any, schema: str, names: Sequence[str], enabled: frozenset[str]) -> str:
+def _events(connection: Connection, schema: str, names: Sequence[str], enabled: frozenset[str]) -> str:
     if not names:
         return ""
     text = _heading("events", schema) + "/*!50106 SET @save_time_zone= @@TIME_ZONE */ ;\n"
@@ -290,7 +290,7 @@ def _events(connection: Any, schema: str, names: Sequence[str], enabled: frozens
     return text + "\nDELIMITER ;\n/*!50106 SET TIME_ZONE= @save_time_zone */ ;\n"
 
 
-def _routines(connection: Any, schema: str, functions: Sequence[str], procedures: Sequence[str]) -> str:
+def _routines(connection: Connection, schema: str, functions: Sequence[str], procedures: Sequence[str]) -> str:
     text = _heading("routines", schema) if functions or procedures else ""
     for kind, names in (("Function", functions), ("Procedure", procedures)):
         for routine in names:
@@ -305,7 +305,7 @@ def _routines(connection: Any, schema: str, functions: Sequence[str], procedures
     return text
 
 
-def triggers(connection: Any, header: Header, schema: str, name: str, names: list[str]) -> str:
+def triggers(connection: Connection, header: Header, schema: str, name: str, names: list[str]) -> str:
     """Return the content of ``S@T.triggers.sql``, which creates a table's triggers."""
     query(connection, f"USE {quoted(schema)}")
     text = f"{header.of(database=schema, table=name)}{_title(f'Dumping triggers for table {schema!r}.{name!r}')}"
@@ -322,7 +322,7 @@ def triggers(connection: Any, header: Header, schema: str, name: str, names: lis
     return text + "\n"
 
 
-def users(connection: Any, header: Header, accounts: list[tuple[str, str]]) -> str:
+def users(connection: Connection, header: Header, accounts: list[tuple[str, str]]) -> str:
     """Return the content of ``@.users.sql``, which creates accounts and roles and then grants their privileges."""
     query(connection, "SET SESSION print_identified_with_as_hex = ON")
     text = f"{header.of()}--\n-- Dumping user accounts\n--\n"
@@ -345,7 +345,7 @@ def users(connection: Any, header: Header, accounts: list[tuple[str, str]]) -> s
     return f"{text}{grants}\n-- End of dumping user accounts\n\n"
 
 
-def _with_attribute(connection: Any, account: tuple[str, str], created: str) -> str:
+def _with_attribute(connection: Connection, account: tuple[str, str], created: str) -> str:
     """Return a CREATE USER statement with the account's ATTRIBUTE clause corrected.
 
     SHOW CREATE USER replaces emoji in that clause with question marks.

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from steps.backups.dumps.columns import as_text
 from steps.backups.dumps.layout import Histogram
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 
 _SQL = (
     "SELECT schema_name, table_name, column_name, JSON_EXTRACT(histogram, '$.\"number-of-buckets-specified\"'),"
@@ -15,7 +13,7 @@ _SQL = (
 )
 
 
-def read_histograms(connection: Any) -> dict[tuple[str, str], list[Histogram]]:
+def read_histograms(connection: Connection) -> dict[tuple[str, str], list[Histogram]]:
     """Return the histogram settings by (schema, table)."""
     histograms: dict[tuple[str, str], list[Histogram]] = {}
     for schema, table, column, buckets, auto_update in query(connection, _SQL):

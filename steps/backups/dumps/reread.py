@@ -7,18 +7,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
 from steps.backups.catalog.manifest import File
 from steps.backups.dumps.columns import COLUMNS_SQL, KEY_SQL, parse_columns, primary_key_of
 from steps.backups.dumps.key_ranges import KeyRange
 from steps.backups.dumps.layout import InvalidDump
 from steps.backups.dumps.row_reader import SESSION_SQL, TableSource, read_rows
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.core.errors import StepError
 
 
-def reread_chunk(connection: Any, schema: str, table: str, file: File) -> Iterator[bytes]:
+def reread_chunk(connection: Connection, schema: str, table: str, file: File) -> Iterator[bytes]:
     """Yield the table's current rows in a chunk's key range, in the backup's order and format.
 
     Args:

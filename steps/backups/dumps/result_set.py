@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from steps.clients.mysql.connection import Connection
 from steps.core.errors import StepError
 
 READ_BYTES = 64 * 1024
@@ -107,7 +108,7 @@ class ResultSetReader:
         return block
 
 
-def read_blocks(connection: Any, sql: str, kinds: Sequence[int]) -> Iterator[Block]:
+def read_blocks(connection: Connection, sql: str, kinds: Sequence[int]) -> Iterator[Block]:
     """Run a query and yield its rows as blocks of lines.
 
     Args:

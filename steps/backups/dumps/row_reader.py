@@ -7,12 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any
 
 from steps.backups.dumps.columns import Column
 from steps.backups.dumps.key_ranges import KeyRange
 from steps.backups.dumps.result_set import PLAIN, Block, read_blocks
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, quoted
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, quoted
 
 __all__ = ["SESSION_SQL", "Block", "TableSource", "read_rows"]
 
@@ -75,7 +74,7 @@ class TableSource:
         return f" WHERE {condition}" if condition else ""
 
 
-def read_rows(connection: Any, source: TableSource, keys: KeyRange, limit: str = "") -> Iterator[Block]:
+def read_rows(connection: Connection, source: TableSource, keys: KeyRange, limit: str = "") -> Iterator[Block]:
     """Yield the rows in a key range of a table.
 
     Raises:

@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Any
 
 from steps.backups.dumps.columns import COLUMN_PARTS, Column, as_text, parse_columns, primary_key_of
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.name_pattern import NamePattern, quote_if_needed, suggestion
 from steps.cluster.operator.accounts import FIXED_NAMES, is_internal
 from steps.cluster.restores.scope import ExistingObjects
@@ -127,7 +127,7 @@ class SchemaInfo:
     """Views that reference missing objects and therefore cannot be recreated."""
 
 
-def read_schemas(connection: Any, selection: Selection) -> list[SchemaInfo]:
+def read_schemas(connection: Connection, selection: Selection) -> list[SchemaInfo]:
     """Read the selected schemas and their objects, sorted by name."""
     names = [str(row[0]) for row in query(connection, "SELECT schema_name FROM information_schema.schemata ORDER BY 1")]
     selected = [name for name in names if name.lower() not in selection.system_schemas and selection.schema(name)]
@@ -167,7 +167,9 @@ def check_include(catalog: list[SchemaInfo], selection: Selection, there: Existi
         )
 
 
-def _schema(connection: Any, schema: str, selection: Selection, column_cache: dict[Column, Column]) -> SchemaInfo:
+def _schema(
+    connection: Connection, schema: str, selection: Selection, column_cache: dict[Column, Column]
+) -> SchemaInfo:
     rows = query(
         connection,
         "SELECT table_name, table_type, engine, table_rows, avg_row_length FROM information_schema.tables"
@@ -192,7 +194,7 @@ def _schema(connection: Any, schema: str, selection: Selection, column_cache: di
     )
 
 
-def read_libraries(connection: Any, schema: str) -> list[str]:
+def read_libraries(connection: Connection, schema: str) -> list[str]:
     """Return the names of a schema's stored libraries, such as JavaScript ones. They require MySQL 9.2 or later."""
     exists_sql = "SELECT 1 FROM information_schema.tables WHERE table_schema = 'information_schema' AND table_name = %s"
     if not query(connection, exists_sql, ["LIBRARIES"]):
@@ -200,13 +202,17 @@ def read_libraries(connection: Any, schema: str) -> list[str]:
     return [row[0] for row in _names(connection, schema, "library_name", "libraries", "library_schema", "1")]
 
 
-def _names(connection: Any, schema: str, columns: str, table: str, where: str, order: str) -> list[tuple[str, ...]]:
+def _names(
+    connection: Connection, schema: str, columns: str, table: str, where: str, order: str
+) -> list[tuple[str, ...]]:
     """Select columns from an information_schema table for one schema."""
     sql = f"SELECT {columns} FROM information_schema.{table} WHERE {where} = %s ORDER BY {order}"
     return [tuple(str(value) for value in row) for row in query(connection, sql, [schema])]
 
 
-def _tables(connection: Any, schema: str, rows: list[tuple[Any, ...]], known: dict[Column, Column]) -> list[TableInfo]:
+def _tables(
+    connection: Connection, schema: str, rows: list[tuple[Any, ...]], known: dict[Column, Column]
+) -> list[TableInfo]:
     """Read the metadata of tables in batches.
 
     Args:
@@ -224,7 +230,7 @@ def _tables(connection: Any, schema: str, rows: list[tuple[Any, ...]], known: di
 class _TableFacts:
     """The information_schema rows for a batch of tables in one schema."""
 
-    def __init__(self, connection: Any, schema: str, tables: list[str]) -> None:
+    def __init__(self, connection: Connection, schema: str, tables: list[str]) -> None:
         self.schema = schema
 
         def read(columns: str, source: str, order: str, owner: str = "table_name", where: str = "") -> _RowsByTable:
@@ -279,13 +285,13 @@ class _TableFacts:
         )
 
 
-def read_accounts(connection: Any, selection: Selection) -> list[tuple[str, str]]:
+def read_accounts(connection: Connection, selection: Selection) -> list[tuple[str, str]]:
     """Return the selected accounts as (user, host)."""
     rows = query(connection, "SELECT user, host FROM mysql.user ORDER BY user, host")
     return [(as_text(user), as_text(host)) for user, host in rows if selection.user(as_text(user))]
 
 
-def read_enabled_events(connection: Any) -> frozenset[tuple[str, str]]:
+def read_enabled_events(connection: Connection) -> frozenset[tuple[str, str]]:
     """Return the enabled events on a server as (schema, name)."""
     rows = query(connection, "SELECT event_schema, event_name FROM information_schema.events WHERE status = 'ENABLED'")
     return frozenset((str(schema), str(name)) for schema, name in rows)

@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.cluster.operator.accounts import names_on_server
 
 INITIAL = {"lower_case_table_names": "0", "innodb_page_size": "16384"}
@@ -97,7 +97,7 @@ class SourceSettings:
         return cls(variables, plugins, *lists)
 
 
-def read_variables(connection: Any, names: Collection[str]) -> dict[str, str]:
+def read_variables(connection: Connection, names: Collection[str]) -> dict[str, str]:
     """Return the global values of the variables in `names`, omitting those that the server does not have."""
     if not names:
         return {}
@@ -105,7 +105,7 @@ def read_variables(connection: Any, names: Collection[str]) -> dict[str, str]:
     return dict(query(connection, sql, list(names)))
 
 
-def read_settings(connection: Any, operator_accounts: Collection[str] = ()) -> SourceSettings:
+def read_settings(connection: Connection, operator_accounts: Collection[str] = ()) -> SourceSettings:
     """Read a server's settings. Account names are recorded only if those in the cluster's Secrets are given."""
     return SourceSettings(
         read_variables(connection, DEFAULTS),

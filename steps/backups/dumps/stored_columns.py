@@ -10,11 +10,10 @@ import re
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from steps.backups.dumps.columns import TEXT_TYPES
 from steps.backups.dumps.ddl_reader import create_table
-from steps.clients.mysql.connection import query, quoted, refuses_statement, unquoted
+from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement, unquoted
 from steps.core.log import log
 
 UTC = "+00:00"
@@ -116,7 +115,7 @@ def _columns(sql: str) -> Iterator[tuple[re.Match[str], str]]:
 
 
 def differing_columns(
-    connection: Any, schema: str, table: str, columns: Sequence[ZonedColumn], zone: str = UTC
+    connection: Connection, schema: str, table: str, columns: Sequence[ZonedColumn], zone: str = UTC
 ) -> list[str]:
     """Return the generated columns whose stored values differ from those that a session in `zone` would compute.
 
@@ -127,7 +126,7 @@ def differing_columns(
     return [unquoted(column.name) for column in columns if _differs(connection, schema, table, [column], zone)]
 
 
-def _differs(connection: Any, schema: str, table: str, columns: Sequence[ZonedColumn], zone: str) -> bool:
+def _differs(connection: Connection, schema: str, table: str, columns: Sequence[ZonedColumn], zone: str) -> bool:
     import mysql.connector
     from mysql.connector import errorcode
 
@@ -147,7 +146,7 @@ def _differs(connection: Any, schema: str, table: str, columns: Sequence[ZonedCo
         query(connection, f"SET time_zone = '{UTC}'")
 
 
-def read_time_zone(connection: Any, schema: str, table: str, definition: str) -> tuple[str, list[str]]:
+def read_time_zone(connection: Connection, schema: str, table: str, definition: str) -> tuple[str, list[str]]:
     """Detect the time zone in which a table's stored generated columns were computed.
 
     Return the time zone and a list of the columns whose values come from more than one zone. Both are empty if no value
@@ -168,7 +167,7 @@ def read_time_zone(connection: Any, schema: str, table: str, definition: str) ->
     return "", mixed
 
 
-def find_time_zone(connection: Any, schema: str, table: str, columns: Sequence[ZonedColumn]) -> str | None:
+def find_time_zone(connection: Connection, schema: str, table: str, columns: Sequence[ZonedColumn]) -> str | None:
     """Return a time zone that reproduces the stored values of all `columns`.
 
     Return None if no candidate matches within `SEARCH_SECONDS`.
@@ -185,7 +184,7 @@ def find_time_zone(connection: Any, schema: str, table: str, columns: Sequence[Z
     return None
 
 
-def _candidates(connection: Any) -> Iterator[str]:
+def _candidates(connection: Connection) -> Iterator[str]:
     """Yield candidate time zones, most likely first.
 
     UTC offsets come before named zones, because offsets work on every server.

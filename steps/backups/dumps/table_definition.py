@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import re
 from contextlib import closing
-from typing import Any
 
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 
 _QUOTED = re.compile(rb"`[^`]*`|'((?:[^'\\]|''|\\.)*)'", re.DOTALL)
 _ESCAPE = re.compile(rb"[\\'](.)", re.DOTALL)
 _ESCAPED = {b"0": b"\0", b"n": b"\n", b"r": b"\r", b"Z": b"\x1a"}
 
 
-def read_exact_definition(connection: Any, schema: str, table: str) -> str:
+def read_exact_definition(connection: Connection, schema: str, table: str) -> str:
     """Return the output of SHOW CREATE TABLE without corrupting the string literals in its expressions.
 
     The server normally treats this text as utf8mb3, and replaces emoji and bytes of other character sets with question

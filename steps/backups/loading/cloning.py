@@ -9,8 +9,8 @@ from steps.backups.catalog.listing import finished_backups, parse_time
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.loading.rows import Target
 from steps.backups.loading.unlogged import purge_binary_logs
-from steps.clients.kube.client import Kube
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.client import Kube
 from steps.cluster.operator.old_volumes import MOST_SERVERS, leftover_claims
 from steps.cluster.policy.declared import may_be_on
 from steps.cluster.spec import gitops

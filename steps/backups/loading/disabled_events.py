@@ -13,7 +13,7 @@ from steps.backups.catalog.foreign_dumps import log_disabled_events
 from steps.backups.dumps.ddl_reader import statements
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.loading.rows import Target
-from steps.clients.mysql.connection import query, quoted, unquoted
+from steps.clients.mysql.connection import Connection, query, quoted, unquoted
 from steps.cluster.restores.recovery import RecoveryState
 from steps.core.log import log
 
@@ -44,7 +44,7 @@ def with_disabled_events(plan: RestorePlan) -> tuple[RestorePlan, list[str]]:
     return replace(plan, schemas=tuple(schemas)), names
 
 
-def disable_events(connection: Any, target: Target, state: RecoveryState) -> None:
+def disable_events(connection: Connection, target: Target, state: RecoveryState) -> None:
     """Disable all enabled events, and record their names in `state`.
 
     Call this during a recovery, while the event scheduler is still off.
@@ -58,7 +58,7 @@ def disable_events(connection: Any, target: Target, state: RecoveryState) -> Non
         log("events-disabled", events=state.disabled, why=WHY, next="ALTER EVENT ... ENABLE")
 
 
-def read_events(connection: Any) -> list[tuple[Any, ...]]:
+def read_events(connection: Connection) -> list[tuple[Any, ...]]:
     """Return the schema, name, status, definer, character set and collation of each event."""
     return query(connection, _EVENTS)
 
@@ -75,7 +75,7 @@ def alter_event(target: Target, event: tuple[Any, ...], status: str) -> None:
         session.cmd_query(bytes.fromhex(encoded))
 
 
-def list_disabled(connection: Any, state: RecoveryState) -> str:
+def list_disabled(connection: Connection, state: RecoveryState) -> str:
     """Return the events that a recovery left disabled, as a comma-separated list.
 
     An event is disabled either because the user asked for it or because the replay created or altered it.

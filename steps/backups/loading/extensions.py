@@ -8,12 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.dumps.source_settings import SourceSettings, read_settings
 from steps.backups.loading.settings_plan import grants_privilege, uses_plugin
-from steps.clients.mysql.connection import query, quoted, refuses_statement
+from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
 from steps.core.log import log
 
 NAMED_KINDS = ("AUTHENTICATION", "FTPARSER")
@@ -80,7 +79,7 @@ def _lacking_names(source: SourceSettings, target: SourceSettings) -> set[str]:
     return {*source.privileges, *source.functions} - {*target.privileges, *target.functions}
 
 
-def install(connection: Any, source: SourceSettings) -> None:
+def install(connection: Connection, source: SourceSettings) -> None:
     """Install the source's plugins and components that the restore needs.
 
     MySQL does not report which extension provides a privilege, so the candidates are tried one at a time.
@@ -99,7 +98,7 @@ def install(connection: Any, source: SourceSettings) -> None:
             query(connection, "UNINSTALL COMPONENT %s", [extension.name])
 
 
-def _try_to_install(connection: Any, extension: Extension) -> bool:
+def _try_to_install(connection: Connection, extension: Extension) -> bool:
     import mysql.connector
 
     try:

@@ -5,13 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from itertools import groupby
-from typing import Any
 
 from steps.backups.dumps.ddl_reader import Statement, blank_quoted, statements
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import Target
-from steps.clients.mysql.connection import query, refuses_statement, unquoted
+from steps.clients.mysql.connection import Connection, query, refuses_statement, unquoted
 from steps.cluster.config import partial_revokes
 from steps.core.log import log
 
@@ -49,7 +48,7 @@ def grant_privileges(target: Target, plan: RestorePlan, accounts: Sequence[str],
 
 
 def _grant(
-    connection: Any, account: str, todo: list[Statement], tables: set[tuple[str, str]], missing: MissingObjects
+    connection: Connection, account: str, todo: list[Statement], tables: set[tuple[str, str]], missing: MissingObjects
 ) -> bool:
     import mysql.connector
 

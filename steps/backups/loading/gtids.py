@@ -11,11 +11,10 @@ from __future__ import annotations
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
 
 from steps.backups.binlogs.values import parse_gtids
 from steps.backups.loading.rows import Target
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
 
@@ -94,7 +93,7 @@ def _batches(gtids: Iterator[str]) -> Iterator[list[str]]:
         yield batch
 
 
-def _commit_empty(connection: Any, gtids: list[str]) -> None:
+def _commit_empty(connection: Connection, gtids: list[str]) -> None:
     sql = ";".join(f"SET gtid_next='{gtid}';COMMIT" for gtid in gtids) + ";SET gtid_next='AUTOMATIC'"
     cursor = connection.cursor()
     try:

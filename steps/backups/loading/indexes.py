@@ -16,13 +16,12 @@ import re
 from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
-from typing import Any
 
 from steps.backups.dumps.ddl_reader import Statement, create_table, statements
 from steps.backups.dumps.metadata import RestorePlan, TablePlan
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import Target
-from steps.clients.mysql.connection import query, quoted, refuses_statement, unquoted
+from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement, unquoted
 from steps.core.log import log
 
 _KEY = re.compile(r"\s*(SPATIAL )?KEY (`(?:[^`]|``)*`) \((?:(`(?:[^`]|``)*`)|\()")
@@ -151,7 +150,7 @@ def _add_foreign(target: Target, table: TablePlan, deferred: dict[str, str], mis
         return _alter(connection, table, _missing_definitions(connection, existing_sql, table, deferred), missing)
 
 
-def _alter(connection: Any, table: TablePlan, definitions: list[str], missing: MissingObjects) -> int:
+def _alter(connection: Connection, table: TablePlan, definitions: list[str], missing: MissingObjects) -> int:
     """Add indexes or foreign keys to a table, and return how many were added.
 
     They are added in one statement. If the server rejects it, they are retried one by one.
@@ -174,6 +173,8 @@ def _alter(connection: Any, table: TablePlan, definitions: list[str], missing: M
     return len(definitions)
 
 
-def _missing_definitions(connection: Any, existing_sql: str, table: TablePlan, deferred: dict[str, str]) -> list[str]:
+def _missing_definitions(
+    connection: Connection, existing_sql: str, table: TablePlan, deferred: dict[str, str]
+) -> list[str]:
     found = {str(row[0]).lower() for row in query(connection, existing_sql, [table.meta.schema, table.meta.table])}
     return [definition for name, definition in deferred.items() if unquoted(name).lower() not in found]

@@ -7,7 +7,6 @@ import time
 import uuid
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.dumps.metadata import NEVER_RESTORED, RestorePlan, TablePlan, read_plan
@@ -27,7 +26,7 @@ from steps.backups.loading.tables import load_tables, refuse_incomplete
 from steps.backups.swap import displaced_tables
 from steps.backups.swap.old_rows import describe_old_rows
 from steps.backups.swap.replace import Hooks, discard, replace_tables
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.cluster.restores.scope import ExistingObjects, read_existing_objects
 from steps.cluster.restores.state import LOCK, PHASES, REPLACE_PHASES, ROLLING_BACK, SCHEMA, Restore, read_restores
 from steps.core.declare import parameter
@@ -231,7 +230,7 @@ def check_tables(tables: list[TablePlan], invisible_key: bool) -> None:
         )
 
 
-def check_server(connection: Any, plan: RestorePlan) -> None:
+def check_server(connection: Connection, plan: RestorePlan) -> None:
     """Raise Refused if the dump is from a newer MySQL release series than the server runs."""
     version = str(query(connection, "SELECT VERSION()")[0][0])
     if is_older(version, plan):
@@ -252,7 +251,7 @@ def release_of(version: str) -> tuple[int, int]:
     return (int(found.group(1)), int(found.group(2))) if found else (0, 0)
 
 
-def check_empty(connection: Any, plan: RestorePlan, invisible_key: bool) -> None:
+def check_empty(connection: Connection, plan: RestorePlan, invisible_key: bool) -> None:
     """Raise Refused if the cluster has user schemas, unless they belong to an interrupted run of this restore."""
     existing = read_existing_objects(connection)
     if find_resumable(read_restores(connection), existing, plan, "", invisible_key, replace=True) is None:
@@ -268,7 +267,7 @@ def _refuse_other_schemas(existing: ExistingObjects) -> None:
 
 
 def _begin(
-    connection: Any,
+    connection: Connection,
     target: Target,
     plan: RestorePlan,
     options: RestoreOptions,
@@ -318,7 +317,7 @@ def _begin(
 
 
 def _run_or_roll_back(
-    connection: Any, source: Source, target: Target, plan: RestorePlan, state: Restore, options: RestoreOptions
+    connection: Connection, source: Source, target: Target, plan: RestorePlan, state: Restore, options: RestoreOptions
 ) -> None:
     """Load the dump directly into the live schemas.
 
@@ -358,7 +357,7 @@ def _run_or_roll_back(
 
 
 def _run_phases(
-    connection: Any, source: Source, target: Target, plan: RestorePlan, state: Restore, options: RestoreOptions
+    connection: Connection, source: Source, target: Target, plan: RestorePlan, state: Restore, options: RestoreOptions
 ) -> None:
     """Run the remaining phases of a restore.
 

@@ -10,11 +10,10 @@ import re
 import threading
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.loading.row_values import without_row_values
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.cluster.restores.state import SCHEMA, Restore
 from steps.core.log import log
 
@@ -59,7 +58,7 @@ class MissingObjects:
         live_names: A map from staging schema to live schema. Objects are recorded under the live name.
     """
 
-    def __init__(self, connection: Any, restore: Restore, live_names: Mapping[str, str] | None = None) -> None:
+    def __init__(self, connection: Connection, restore: Restore, live_names: Mapping[str, str] | None = None) -> None:
         self._connection, self._restore, self._lock = connection, restore, threading.Lock()
         self._live_names = live_names or {}
         query(connection, _TABLE)
@@ -75,7 +74,7 @@ class MissingObjects:
             query(self._connection, f"REPLACE INTO {SCHEMA}.restore_missing VALUES (%s, %s, %s, %s)", row)
 
 
-def read_missing(connection: Any, restore_id: str) -> list[MissingObject]:
+def read_missing(connection: Connection, restore_id: str) -> list[MissingObject]:
     exists_sql = (
         f"SELECT 1 FROM information_schema.tables WHERE table_schema='{SCHEMA}' AND table_name='restore_missing'"
     )

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
-from typing import Any
 
 from steps.backups.dumps.ddl_reader import CREATE_SCHEMA, Statement, statements
 from steps.backups.dumps.metadata import RestorePlan, SchemaPlan, ViewPlan
@@ -14,7 +13,7 @@ from steps.backups.loading.adapt_table import for_target, needs_innodb, needs_ow
 from steps.backups.loading.indexes import DeferredIndexes
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import SQL_MODE
-from steps.clients.mysql.connection import query, quoted, refuses_statement, translate_error
+from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement, translate_error
 from steps.cluster.operator.accounts import is_internal
 from steps.core.errors import StepError, Temporary
 from steps.core.log import Progress, log
@@ -30,7 +29,7 @@ _NAME = re.compile(r"'((?:[^'\\]|''|\\.)*)'@'((?:[^'\\]|''|\\.)*)'")
 
 
 def create_tables(
-    connection: Any, plan: RestorePlan, indexes: DeferredIndexes, missing: MissingObjects, *, invisible_key: bool
+    connection: Connection, plan: RestorePlan, indexes: DeferredIndexes, missing: MissingObjects, *, invisible_key: bool
 ) -> None:
     """Create the schemas and empty tables that do not exist yet.
 
@@ -60,7 +59,7 @@ def create_tables(
     bar.finish()
 
 
-def create_objects(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
+def create_objects(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> None:
     """Create the libraries, routines, views and triggers, replacing any that exist."""
     whole = [schema for schema in plan.schemas if not schema.partial]
     # Create all libraries first, because a routine can depend on a library in any schema.
@@ -83,7 +82,7 @@ def create_objects(connection: Any, plan: RestorePlan, missing: MissingObjects) 
             run_statements(connection, f"triggers of {table.name}", todo, missing)
 
 
-def create_views(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
+def create_views(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> None:
     """Create the plan's views. Each existing view is replaced by a placeholder until its real definition is created."""
 
     def create(schema: str, view: ViewPlan, sql: str, recorder: MissingObjects | None) -> None:
@@ -134,7 +133,7 @@ def dependents_first(schemas: Sequence[SchemaPlan]) -> list[tuple[str, ViewPlan]
     return [(key[0], views[key]) for key in found]
 
 
-def create_events(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
+def create_events(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> None:
     """Create the scheduled events. Call this last, because an event can start running immediately."""
     for schema in plan.schemas:
         if schema.partial:
@@ -151,7 +150,7 @@ def restorable_accounts(plan: RestorePlan) -> list[str]:
     return [name for name in named if not is_internal(_parse_account(name)[0], plan.settings.operator_accounts)]
 
 
-def missing_accounts(connection: Any, plan: RestorePlan) -> list[str]:
+def missing_accounts(connection: Connection, plan: RestorePlan) -> list[str]:
     """Return the dump's restorable accounts that the server does not have."""
     existing = {(str(user), str(host).lower()) for user, host in query(connection, "SELECT user, host FROM mysql.user")}
     return [name for name in restorable_accounts(plan) if _parse_account(name) not in existing]
@@ -165,13 +164,13 @@ def _parse_account(name: str) -> tuple[str, str]:
     return plain[0], plain[1].lower()
 
 
-def create_accounts(connection: Any, plan: RestorePlan, accounts: list[str], missing: MissingObjects) -> None:
+def create_accounts(connection: Connection, plan: RestorePlan, accounts: list[str], missing: MissingObjects) -> None:
     """Create the accounts that did not exist when the restore started. Existing accounts keep their passwords."""
     kept = (s for s in statements(plan.users) if s.kind == "user" and s.name in accounts)
     run_statements(connection, "accounts", kept, missing, secret=True)
 
 
-def drop_unused_accounts(connection: Any, accounts: list[str]) -> None:
+def drop_unused_accounts(connection: Connection, accounts: list[str]) -> None:
     """Drop the accounts that a discarded restore created and that have no privileges yet.
 
     Otherwise the next restore would treat them as existing accounts and skip their grants.
@@ -185,7 +184,7 @@ def drop_unused_accounts(connection: Any, accounts: list[str]) -> None:
 
 
 def run_statements(
-    connection: Any,
+    connection: Connection,
     what: str,
     todo: Iterable[Statement],
     missing: MissingObjects | None = None,
@@ -230,7 +229,7 @@ def run_statements(
     return succeeded
 
 
-def _execute(connection: Any, statement: Statement) -> None:
+def _execute(connection: Connection, statement: Statement) -> None:
     import mysql.connector
     from mysql.connector import errorcode
 

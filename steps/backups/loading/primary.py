@@ -11,8 +11,8 @@ from steps.backups.loading.load import RestoreOutputs
 from steps.backups.loading.rows import Target
 from steps.backups.loading.unlogged import IsAlone
 from steps.backups.recovery.stranded_servers import release_servers
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import Credentials, query
+from steps.cluster.client import Kube
 from steps.cluster.cluster_set import require_writable
 from steps.cluster.credentials import root_credentials
 from steps.cluster.replication_wait import wait_until_applied

@@ -20,7 +20,7 @@ from steps.backups.loading.statements import EMPTY_ENUMS, LoadStatements, load_s
 from steps.backups.loading.time_zones import with_known_time_zones
 from steps.backups.loading.unlogged import IsAlone, NotAlone, mark_transaction, never_alone
 from steps.backups.loading.warnings import is_from_expression
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.restores.state import DAMAGED, DISCARDING, REPLACE_PHASES, Restore
 from steps.core.errors import StepError
 from steps.core.log import Progress, log
@@ -91,7 +91,7 @@ class Target:
             yield connection
 
 
-def _allow_non_standard_keys(connection: Any) -> None:
+def _allow_non_standard_keys(connection: Connection) -> None:
     """Accept foreign keys to non-unique or partial keys. Before MySQL 8.4, the server always accepts them."""
     import mysql.connector
 
@@ -203,7 +203,7 @@ class _SharedProgress:
 
 
 def load_chunk(
-    connection: Any,
+    connection: Connection,
     source: Source,
     restore: Restore,
     chunk: ChunkFile,
@@ -250,7 +250,7 @@ def load_chunk(
 
 
 def _load(
-    connection: Any,
+    connection: Connection,
     source: Source,
     restore: Restore,
     chunk: ChunkFile,
@@ -299,7 +299,7 @@ def _load(
         stream.close()
 
 
-def load_batch(connection: Any, file: str, statement: LoadStatements, pieces: RowBatches) -> int:
+def load_batch(connection: Connection, file: str, statement: LoadStatements, pieces: RowBatches) -> int:
     """Load one batch in the open transaction, and return its number of rows.
 
     ``LOAD DATA LOCAL`` turns errors into warnings, skips rows and truncates values, so warnings are treated as errors.
@@ -345,7 +345,7 @@ def load_batch(connection: Any, file: str, statement: LoadStatements, pieces: Ro
     return rows
 
 
-def _commit(connection: Any, limit: int) -> None:
+def _commit(connection: Connection, limit: int) -> None:
     import mysql.connector
 
     try:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 from steps.backups.dumps.metadata import NEVER_RESTORED, RestorePlan
 from steps.backups.dumps.source_settings import FULL_TEXT, INITIAL, LIMITS, RESULTS, read_settings
@@ -13,7 +12,7 @@ from steps.backups.loading import extensions, grants
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings_plan import as_parameter, differences, may_need_lenient_mode, startup_conflicts
 from steps.backups.recovery.temporary_settings import on_members, typed
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.cluster.restores.recovery import read_recovery
 from steps.cluster.restores.scope import read_existing_objects
 from steps.core.errors import Refused
@@ -108,6 +107,6 @@ def has_strict_secondary(target: Target) -> bool:
     return any(strict[:-1])
 
 
-def _adopt(connection: Any, settings: Mapping[str, str]) -> None:
+def _adopt(connection: Connection, settings: Mapping[str, str]) -> None:
     for name, value in settings.items():
         query(connection, f"SET PERSIST {name} = %s", [typed(value)])

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.dumps.source_settings import DEFAULTS, FULL_TEXT, INITIAL, LIMITS, RESULTS, TRANSACTION_LIMIT
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.mysql.option_file import same_value, settings_of
 from steps.cluster.spec.innodbcluster import my_cnf
 from steps.core.errors import Refused

@@ -10,10 +10,9 @@ import json
 import uuid
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any
 
 from steps.backups.dumps.metadata import ChunkFile, RestorePlan
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.cluster.restores.scope import ExistingObjects
 from steps.cluster.restores.state import ENDED_PHASES, PHASES, SCHEMA, STAGING_PHASES, SWAPPED, Restore, read_restores
 from steps.core.errors import StepError
@@ -55,7 +54,7 @@ _TABLES = (
 
 
 def begin_restore(
-    connection: Any,
+    connection: Connection,
     plan: RestorePlan,
     workflow: str,
     invisible_key: bool,
@@ -133,7 +132,7 @@ def begin_restore(
     return restore
 
 
-def add_moves(connection: Any, restore: Restore, moves: Iterable[Sequence[str]]) -> None:
+def add_moves(connection: Connection, restore: Restore, moves: Iterable[Sequence[str]]) -> None:
     """Append rows to ``restore_aside``, the table that lists the existing objects that a restore moves or drops."""
     last = f"SELECT COALESCE(MAX(number), -1) FROM {SCHEMA}.restore_aside WHERE restore_id = %s"
     for number, move in enumerate(moves, query(connection, last, [restore.id])[0][0] + 1):
@@ -159,25 +158,25 @@ def is_swapped(restore: Restore, there: ExistingObjects) -> bool:
     return restore.phase == SWAPPED or swap_markers(restore)[1] in there.tables
 
 
-def create_tables(connection: Any) -> None:
+def create_tables(connection: Connection) -> None:
     """Create the state tables if they do not exist."""
     for statement in _TABLES:
         query(connection, statement)
 
 
-def save_value(connection: Any, restore: Restore, column: str, value: str) -> None:
+def save_value(connection: Connection, restore: Restore, column: str, value: str) -> None:
     """Store a value in the restore's `gtids` or `failure` column."""
     query(connection, f"UPDATE {SCHEMA}.restores SET {column} = %s WHERE id = %s", [value, restore.id])
     setattr(restore, column, value)
 
 
-def enter_phase(connection: Any, restore: Restore, phase: str) -> None:
+def enter_phase(connection: Connection, restore: Restore, phase: str) -> None:
     ended = ", finished = CURRENT_TIMESTAMP(3)" if phase in ENDED_PHASES else ""
     query(connection, f"UPDATE {SCHEMA}.restores SET phase = %s{ended} WHERE id = %s", [phase, restore.id])
     restore.phase = phase
 
 
-def unfinished_chunks(connection: Any, restore: Restore) -> dict[str, int]:
+def unfinished_chunks(connection: Connection, restore: Restore) -> dict[str, int]:
     """Return the number of bytes loaded so far for each unfinished chunk."""
     rows = query(
         connection,
@@ -187,7 +186,7 @@ def unfinished_chunks(connection: Any, restore: Restore) -> dict[str, int]:
     return {str(file): int(done) for file, done in rows}
 
 
-def loaded_rows(connection: Any, restore: Restore) -> dict[str, int]:
+def loaded_rows(connection: Connection, restore: Restore) -> dict[str, int]:
     """Return the number of rows loaded from each chunk."""
     rows = query(
         connection, f"SELECT file, loaded_rows FROM {SCHEMA}.restore_chunks WHERE restore_id = %s", [restore.id]
@@ -195,7 +194,7 @@ def loaded_rows(connection: Any, restore: Restore) -> dict[str, int]:
     return {str(file): int(count) for file, count in rows}
 
 
-def lock_chunk(connection: Any, restore: Restore, chunk: ChunkFile) -> tuple[int, int, bool]:
+def lock_chunk(connection: Connection, restore: Restore, chunk: ChunkFile) -> tuple[int, int, bool]:
     """Lock a chunk's row in the open transaction, and return its loaded bytes, loaded rows and done flag.
 
     If a killed process still has a commit in flight, taking the lock waits for that commit, so the returned values
@@ -218,7 +217,7 @@ def lock_chunk(connection: Any, restore: Restore, chunk: ChunkFile) -> tuple[int
     return int(rows[0][0]), int(rows[0][1]), bool(rows[0][2])
 
 
-def save_progress(connection: Any, restore: Restore, chunk: ChunkFile, size: int, rows: int, done: bool) -> None:
+def save_progress(connection: Connection, restore: Restore, chunk: ChunkFile, size: int, rows: int, done: bool) -> None:
     """Record a chunk's cumulative progress in the open transaction."""
     query(
         connection,
@@ -229,7 +228,7 @@ def save_progress(connection: Any, restore: Restore, chunk: ChunkFile, size: int
 
 
 @contextmanager
-def local_infile(connection: Any, restore: Restore) -> Iterator[None]:
+def local_infile(connection: Connection, restore: Restore) -> Iterator[None]:
     """Enable ``LOAD DATA LOCAL`` for the block, then restore the original setting, even after an earlier crash."""
     parameters = [restore.id]
     if not query(connection, "SELECT @@global.local_infile")[0][0]:

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 from urllib.parse import parse_qsl, urlencode
 
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.cluster.restores.state import SCHEMA
 from steps.core.parameters import as_text
 
@@ -46,7 +46,7 @@ def mark_new_cluster(resource: dict[str, Any]) -> None:
         resource["metadata"].setdefault("annotations", {})[ANNOTATION] = encoded
 
 
-def save_parameters(connection: Any, restore_id: str, parameters: Parameters | None) -> None:
+def save_parameters(connection: Connection, restore_id: str, parameters: Parameters | None) -> None:
     """Store the parameters of a restore that has just begun."""
     if parameters:
         query(

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from typing import Any
 
 from steps.backups.dumps.metadata import RestorePlan, TablePlan
 from steps.backups.dumps.source import Source
@@ -18,7 +17,7 @@ from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target, load_rows
 from steps.backups.loading.unlogged import unlogged_load
 from steps.backups.swap.staging import StagedTable
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 from steps.cluster.restores.state import Restore
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -29,7 +28,7 @@ ROWS_PER_CONNECTION, TABLES_PER_CONNECTION = 50_000, 20
 
 
 def load_tables(
-    connection: Any,
+    connection: Connection,
     source: Source,
     target: Target,
     plan: RestorePlan,
@@ -68,7 +67,7 @@ def load_tables(
     return plan
 
 
-def refuse_incomplete(connection: Any, state: Restore) -> None:
+def refuse_incomplete(connection: Connection, state: Restore) -> None:
     """Raise StepError if the server rejected an object, so that no incomplete copy replaces the live tables.
 
     Rejected objects of the kinds in `NOT_VITAL`, such as histograms, are tolerated.

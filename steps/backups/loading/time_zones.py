@@ -6,16 +6,15 @@ The load recomputes stored generated columns. To get the original values, it mus
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 from steps.backups.dumps.ddl_reader import create_table
 from steps.backups.dumps.metadata import RestorePlan, TablePlan
 from steps.backups.dumps.stored_columns import zoned_columns
 from steps.backups.loading.missing import MissingObjects
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 
 
-def with_known_time_zones(connection: Any, plan: RestorePlan, missing: MissingObjects) -> RestorePlan:
+def with_known_time_zones(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> RestorePlan:
     """Return a copy of the plan in which UTC replaces each table time zone that the server does not know."""
     named = {table.meta.time_zone for table in plan.tables} - {""}
     known = {zone for zone in named if query(connection, "SELECT CONVERT_TZ('2026-01-01', '+00:00', %s)", [zone])[0][0]}

@@ -12,8 +12,8 @@ from typing import Any
 from steps.backups.dumps.metadata import NEVER_RESTORED
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.stored_request import ANNOTATION, CHOSEN, RECOVERY, Parameters, decode, parameters_of
-from steps.clients.kube.client import Object
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.kube.api import Object
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.restores.scope import ExistingObjects, read_existing_objects
 from steps.cluster.restores.state import (
     DAMAGED,
@@ -80,7 +80,7 @@ class UnfinishedRestore:
         return f"To finish it, run `{finish}`. {abandon}"
 
 
-def read_unfinished(connection: Any, resource: Object) -> list[UnfinishedRestore]:
+def read_unfinished(connection: Connection, resource: Object) -> list[UnfinishedRestore]:
     """Return a cluster's unfinished restores, newest first.
 
     The loads of recover-table are not included, because its own cleanup finishes or removes them.

@@ -16,9 +16,8 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any
 
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.cluster.restores.state import SCHEMA
 from steps.core.log import log
 
@@ -46,7 +45,7 @@ def never_alone() -> bool:
 
 
 @contextmanager
-def unlogged_load(connection: Any, is_alone: IsAlone) -> Iterator[IsAlone]:
+def unlogged_load(connection: Connection, is_alone: IsAlone) -> Iterator[IsAlone]:
     """Yield a function that returns whether transactions may run without binary logging.
 
     The marker rows are deleted at the end of the block, but kept after an error.
@@ -61,7 +60,7 @@ def unlogged_load(connection: Any, is_alone: IsAlone) -> Iterator[IsAlone]:
         query(connection, f"DROP TABLE {SCHEMA}.{MARKERS}")
 
 
-def _prepare(connection: Any) -> bool:
+def _prepare(connection: Connection) -> bool:
     # Write one transaction before purging the binary log, so that every existing clone lacks a purged GTID.
     # A server that lacks a purged transaction cannot catch up from the binary log, and must clone again.
     # CREATE TABLE IF NOT EXISTS is written to the binary log even if the table exists.
@@ -69,7 +68,7 @@ def _prepare(connection: Any) -> bool:
     return purge_binary_logs(connection)
 
 
-def mark_transaction(connection: Any, is_alone: IsAlone) -> None:
+def mark_transaction(connection: Connection, is_alone: IsAlone) -> None:
     """Insert a marker row into an unlogged transaction, so that a member that misses it can be detected later.
 
     Raises:
@@ -81,7 +80,7 @@ def mark_transaction(connection: Any, is_alone: IsAlone) -> None:
         raise NotAlone
 
 
-def purge_binary_logs(connection: Any) -> bool:
+def purge_binary_logs(connection: Connection) -> bool:
     """Purge the binary logs so that new members must clone. Return whether all files were purged.
 
     The operator uses clone only if MySQL Shell refuses incremental recovery (``join_instance`` in 9.1.0-2.2.2). MySQL

@@ -10,9 +10,7 @@ session is abandoned if only `CLONE_LOCK` is held.
 
 from __future__ import annotations
 
-from typing import Any
-
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.polling import poll
@@ -26,24 +24,24 @@ _NO_SUCH_THREAD = 1094
 _HELPERS = f"SELECT id FROM information_schema.processlist WHERE IS_USED_LOCK(CONCAT('{CLONE_LOCK}.', id)) = id"
 
 
-def take_lock(connection: Any, name: str, what: str) -> None:
+def take_lock(connection: Connection, name: str, what: str) -> None:
     """Acquire a user-level lock for the rest of the session. Raise Temporary if another backup holds it."""
     if query(connection, "SELECT GET_LOCK(%s, 2)", (name,)) != [(1,)]:
         raise Temporary(f"Another physical backup is reading from {what}. Wait until it has finished.")
 
 
-def mark_helper(connection: Any) -> None:
+def mark_helper(connection: Connection) -> None:
     """Mark a session as a helper (an additional connection of the clone), so that `end_session` also kills it."""
     query(connection, f"DO GET_LOCK(CONCAT('{CLONE_LOCK}.', CONNECTION_ID()), 0)")
 
 
-def holder(connection: Any, name: str) -> int | None:
+def holder(connection: Connection, name: str) -> int | None:
     """Return the ID of the session that holds a lock."""
     ((session_id,),) = query(connection, "SELECT IS_USED_LOCK(%s)", (name,))
     return None if session_id is None else int(session_id)
 
 
-def end_session(connection: Any, session_id: int, what: str) -> None:
+def end_session(connection: Connection, session_id: int, what: str) -> None:
     """Kill a session if it holds the clone lock, and wait until it has ended and freed its archived redo.
 
     Raises:
@@ -67,7 +65,7 @@ def end_session(connection: Any, session_id: int, what: str) -> None:
     raise Temporary(f"Session {session_id} on {what} was killed, but has not ended after {END_SECONDS:.0f} s.")
 
 
-def abandoned_session(connection: Any) -> int | None:
+def abandoned_session(connection: Connection) -> int | None:
     """Return the ID of a clone session whose backup step is no longer running, or None if there is none."""
     ((clone, monitor),) = query(connection, "SELECT IS_USED_LOCK(%s), IS_USED_LOCK(%s)", (CLONE_LOCK, MONITOR_LOCK))
     return int(clone) if clone is not None and monitor is None else None

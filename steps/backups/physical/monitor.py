@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from steps.backups.physical.protocol import Stage
 from steps.backups.physical.recorder import Recorder
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 from steps.cluster.primary_change import is_primary_lost, is_switching_over
 from steps.core.errors import Refused, Temporary
 from steps.core.report.text import join_names
@@ -64,7 +62,7 @@ class DdlDelayed(Temporary):
     """The backup was aborted because it blocked DDL on the donor."""
 
 
-def check_donor(connection: Any, what: str) -> None:
+def check_donor(connection: Connection, what: str) -> None:
     """Raise Refused if the server cannot be cloned, or if a clone would omit tables that do not use InnoDB."""
     plugin = "SELECT 1 FROM information_schema.plugins WHERE plugin_name = 'clone' AND plugin_status = 'ACTIVE'"
     if not query(connection, plugin):
@@ -85,7 +83,7 @@ def check_donor(connection: Any, what: str) -> None:
         )
 
 
-def count_encrypted(connection: Any) -> int:
+def count_encrypted(connection: Connection) -> int:
     """Return the number of encrypted tablespaces. An encrypted redo log counts as one."""
     return int(query(connection, _ENCRYPTED)[0][0])
 
@@ -93,7 +91,7 @@ def count_encrypted(connection: Any) -> int:
 class Monitor:
     """Checks that a running backup does not harm the donor. Create the monitor before the recorder starts."""
 
-    def __init__(self, connection: Any, recorder: Recorder, what: str) -> None:
+    def __init__(self, connection: Connection, recorder: Recorder, what: str) -> None:
         self._connection, self._recorder, self._what = connection, recorder, what
         self._refused_clones, self._archive_start, _, _ = self._read()
         self._blocked: tuple[int | None, float] = (None, 0.0)

@@ -39,6 +39,7 @@ from steps.backups.physical.stored import (
     encode_frame,
     object_name,
 )
+from steps.clients.mysql.connection import Connection
 from steps.clients.s3.bucket import Upload
 from steps.core import polling
 from steps.core.errors import Refused, StepError
@@ -101,7 +102,7 @@ class Recorder:
         self._numbers = count(1)
         self._lock = threading.Lock()
 
-    def run(self, connection: Any) -> Recording:
+    def run(self, connection: Connection) -> Recording:
         """Record a clone through `connection`, which becomes the clone's main session on the donor.
 
         Raises:
@@ -158,7 +159,7 @@ class Recorder:
         finally:
             del self._busy_since[threading.get_ident()]
 
-    def _switch(self, connection: Any) -> Link:
+    def _switch(self, connection: Connection) -> Link:
         sock = connection.send_command(protocol.COM_CLONE, b"")
         if not isinstance(sock, ssl.SSLSocket):
             raise Refused("The server does not offer TLS, which a physical backup requires. Use method=tiphys.")

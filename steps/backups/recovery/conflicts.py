@@ -8,7 +8,6 @@ from __future__ import annotations
 import os
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 from steps.backups.binlogs.impact.analysis import Copy, analyze
 from steps.backups.binlogs.impact.checks import TransactionRefused, log_conflicts, read_copy, refuse_conflicts
@@ -20,6 +19,7 @@ from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.encryption import Keyring
 from steps.backups.loading.rows import Target
 from steps.backups.recovery.replay_settings import replay_relaxed
+from steps.clients.mysql.connection import Connection
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.cluster.restores.recovery import RecoveryState
 from steps.core.errors import StepError
@@ -48,7 +48,7 @@ def foresee(
 
 
 def replay_around_conflicts(
-    connection: Any,
+    connection: Connection,
     target: Target,
     plan: RecoveryPlan,
     state: RecoveryState,

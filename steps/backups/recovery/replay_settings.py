@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from steps.backups.binlogs.impact.checks import TransactionRefused
 from steps.backups.dumps.metadata import RestorePlan
@@ -17,7 +17,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import STRICT_MODE_FIX, has_strict_secondary
 from steps.backups.loading.settings_plan import differences
 from steps.backups.recovery import temporary_settings
-from steps.clients.mysql.connection import query, refuses_statement
+from steps.clients.mysql.connection import Connection, query, refuses_statement
 from steps.clients.mysql.prepared_xa import announce_prepared
 from steps.cluster.config.partial_revokes import is_enabled
 from steps.cluster.restores.recovery import RecoveryState
@@ -31,7 +31,7 @@ _STRICT_MODE_ERRORS = (1031, 1118, 1478)
 """Error codes for table options that InnoDB does not support and for rows that may be too large."""
 
 
-def source_values(connection: Any, plan: RestorePlan) -> dict[str, str]:
+def source_values(connection: Connection, plan: RestorePlan) -> dict[str, str]:
     """Return the source server's values for the settings that affect statement results.
 
     Settings that already have the same value on this server are omitted.
@@ -45,7 +45,7 @@ def relaxed_values(target: Target) -> dict[str, str]:
     return {"log_bin_trust_function_creators": "ON", "innodb_strict_mode": strict_mode}
 
 
-def replay_relaxed(connection: Any, target: Target, state: RecoveryState, replay: Callable[[], T]) -> T:
+def replay_relaxed(connection: Connection, target: Target, state: RecoveryState, replay: Callable[[], T]) -> T:
     """Call `replay` with relaxed server settings, saving the original values in `state`.
 
     The original values are restored if the replay fails permanently.

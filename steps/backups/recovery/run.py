@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping
 from dataclasses import asdict, replace
-from typing import Any
 
 from steps.backups.binlogs.archive.documents import iso
 from steps.backups.binlogs.archive.spans import gtids_of
@@ -26,7 +25,7 @@ from steps.backups.loading.stored_request import RECOVERY, Parameters, save_para
 from steps.backups.recovery import temporary_settings
 from steps.backups.recovery.conflicts import foresee, replay_around_conflicts
 from steps.backups.recovery.replay_settings import source_values
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.prepared_xa import announce_prepared
 from steps.cluster.restores.recovery import LOCK, RecoveryState, read_recovery
@@ -145,7 +144,7 @@ def remove_channels(target: Target) -> None:
     temporary_settings.persist(target, {})
 
 
-def _check_cluster(connection: Any, source: S3Source, plan: RecoveryPlan, invisible_key: bool) -> RestorePlan:
+def _check_cluster(connection: Connection, source: S3Source, plan: RecoveryPlan, invisible_key: bool) -> RestorePlan:
     """Check that the recovery can start on this cluster, and return the backup's restore plan. Raise Refused if not."""
     advice = "Choose a new cluster name and set create=true"
     if schemas := sorted(read_existing_objects(connection).schemas - set(NEVER_RESTORED)):
@@ -162,12 +161,12 @@ def _check_cluster(connection: Any, source: S3Source, plan: RecoveryPlan, invisi
     return dump
 
 
-def _beyond_backup(connection: Any, plan: RecoveryPlan) -> GtidSet:
+def _beyond_backup(connection: Connection, plan: RecoveryPlan) -> GtidSet:
     """Return the archived transactions that the server has executed and that are not in the backup."""
     return (executed(connection) & plan.archive.extent().last.known) - gtids_of(plan.backup)
 
 
-def _check_progress(connection: Any, plan: RecoveryPlan, state: RecoveryState) -> None:
+def _check_progress(connection: Connection, plan: RecoveryPlan, state: RecoveryState) -> None:
     """Raise Refused if the unfinished recovery cannot be resumed with `plan`.
 
     That is the case if it used a different backup, applied a transaction that `plan` omits, or skipped a transaction
@@ -193,7 +192,7 @@ def _check_progress(connection: Any, plan: RecoveryPlan, state: RecoveryState) -
 
 
 def _replay(
-    connection: Any,
+    connection: Connection,
     target: Target,
     plan: RecoveryPlan,
     state: RecoveryState,

@@ -13,7 +13,8 @@ from steps.backups.binlogs.lineage import why_not_following
 from steps.backups.binlogs.members import read_logs
 from steps.backups.catalog.listing import Backup
 from steps.backups.status.binlogs import binlog_status
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.topology import server_addresses
 from steps.core.errors import StepError

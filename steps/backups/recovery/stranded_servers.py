@@ -14,9 +14,10 @@ from datetime import UTC, datetime
 from steps.backups.binlogs.replay.channel import remove_channel
 from steps.backups.loading.rows import Target
 from steps.backups.recovery.temporary_settings import describe_undo, put_back
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.cluster.client import Kube
 from steps.cluster.restores.recovery import CHANNEL, has_channel, read_recovery
 from steps.cluster.topology import Topology, read_topology, server_addresses
 from steps.core.errors import StepError, Temporary

@@ -18,8 +18,8 @@ from steps.backups.catalog.listing import find_backup, parse_time, read_catalog
 from steps.backups.catalog.partial_backups import log_choice
 from steps.backups.encryption import Keyring
 from steps.backups.recovery.source_cluster import check_not_forked, find_source, warn_if_stale
-from steps.clients.kube.client import Kube
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.client import Kube
 from steps.core.declare import option
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log

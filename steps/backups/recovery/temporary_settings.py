@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 from steps.backups.binlogs.replay.channel import executed, remove_channel
 from steps.backups.dumps.source_settings import read_variables
 from steps.backups.loading.rows import Target
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.cluster.restores.recovery import RecoveryState
 from steps.cluster.topology import query_view
 from steps.core.errors import Temporary
@@ -25,7 +25,7 @@ APPLY_SECONDS = 600
 """How long to wait for a member to catch up with the primary before reverting the member's settings."""
 
 
-def remember(connection: Any, state: RecoveryState, names: Iterable[str]) -> None:
+def remember(connection: Connection, state: RecoveryState, names: Iterable[str]) -> None:
     """Save the server's current values of the variables `names` in `state`, so that they can be restored later.
 
     A variable is skipped if it is already saved, or if the server lacks it or reports it as DISABLED.
@@ -56,7 +56,7 @@ def persist(target: Target, settings: Mapping[str, str | int]) -> None:
     All members are changed, because any of them may become the primary.
     """
 
-    def set_all(connection: Any) -> None:
+    def set_all(connection: Connection) -> None:
         remove_channel(connection)
         for name, value in settings.items():
             query(connection, f"SET PERSIST {name} = %s", [typed(value)])
@@ -73,7 +73,7 @@ def put_back(target: Target, state: RecoveryState) -> bool:
     with target.session() as primary:
         gtids = str(executed(primary))
 
-    def undo(connection: Any) -> bool:
+    def undo(connection: Connection) -> bool:
         remove_channel(connection)
         if not _catches_up(connection, gtids):
             ((member,),) = query(connection, "SELECT COALESCE(@@report_host, @@hostname)")
@@ -89,7 +89,7 @@ def put_back(target: Target, state: RecoveryState) -> bool:
     return sum(on_members(target, undo)) > len(target.others)
 
 
-def _catches_up(connection: Any, gtids: str) -> bool:
+def _catches_up(connection: Connection, gtids: str) -> bool:
     """Wait until a member has applied `gtids`. Return False on timeout, or at once if the member is in ERROR state."""
     for _ in range(APPLY_SECONDS):
         if not query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, 1)", [gtids])[0][0]:

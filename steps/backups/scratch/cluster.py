@@ -16,7 +16,6 @@ import math
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from steps.backups.scratch.records import (
     ORDER,
@@ -28,12 +27,13 @@ from steps.backups.scratch.records import (
     now,
 )
 from steps.backups.scratch.spec import scratch_fields, source_from_backup
-from steps.clients.kube import client
-from steps.clients.kube.client import CLUSTER_LABEL, Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.owner import owner_of
 from steps.clients.kube.retry import retry_on_conflict
-from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
+from steps.cluster import client
+from steps.cluster.client import CLUSTER_LABEL, Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import journal
 from steps.cluster.locks.cluster_lock import ClusterLock
@@ -123,7 +123,7 @@ def start_scratch(kube: Kube, request: VerificationRequest, workflow: str) -> Sc
     return ScratchTimes(request.scratch, requested, now(), version, request.servers)
 
 
-def stop_events(connection: Any) -> None:
+def stop_events(connection: Connection) -> None:
     """Disable a server's event scheduler persistently, so that events cannot change rows before the comparison."""
     if query(connection, "SELECT @@global.event_scheduler")[0][0] != "DISABLED":
         query(connection, "SET PERSIST event_scheduler = OFF")

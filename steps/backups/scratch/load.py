@@ -18,10 +18,11 @@ from steps.backups.physical.seeding.seed import NotStarted, seed
 from steps.backups.recovery.stranded_servers import wait_for_servers
 from steps.backups.scratch.cluster import new_scratch, start_scratch, stop_events
 from steps.backups.scratch.records import VerificationRequest
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import SERVER_PORT, session
 from steps.clients.mysql.option_file import settings_of
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.restores.recovery import read_recovery
 from steps.cluster.spec.innodbcluster import version_for

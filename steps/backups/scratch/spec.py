@@ -6,8 +6,8 @@ import json
 from typing import Any
 
 from steps.backups.catalog.manifest import Manifest
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.option_file import read
+from steps.cluster.client import Kube
 from steps.cluster.spec.copy import spec_for
 from steps.cluster.spec.innodbcluster import RESERVED_VARIABLES
 from steps.cluster.spec.references import missing_objects

@@ -16,7 +16,7 @@ from steps.core.errors import StepError
 
 if TYPE_CHECKING:
     from steps.backups.catalog.listing import Catalog
-    from steps.clients.kube.client import Object
+    from steps.clients.kube.api import Object
 
 BACKUP_DUE = timedelta(hours=BACKUP_DUE_HOURS)
 """Default of `BackupStatus.limit`. If the newest backup is older than this, a nightly backup was missed."""

@@ -11,7 +11,7 @@ from steps.backups.binlogs.archive.documents import iso
 from steps.backups.catalog.listing import Catalog
 from steps.backups.status.backups import BackupStatus
 from steps.backups.status.binlogs import GRACE, BinlogStatus, read_binlog_status
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, first
 from steps.cluster.health.servers import Server

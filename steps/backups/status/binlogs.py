@@ -10,7 +10,7 @@ from steps.backups.binlogs.archive.documents import Fork, Gap
 from steps.backups.binlogs.archive.layout import Extent, archives_of
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.catalog.listing import FAIL, Backup, parse_time
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
 
 GRACE = timedelta(minutes=2)

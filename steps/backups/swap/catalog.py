@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from steps.backups.swap.staging import Name
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 
 TRIGGER, FOREIGN_KEY, CHECK = "trigger", "foreign key", "check"
 
@@ -60,7 +60,7 @@ class Catalog:
         return {item.table for item in self.attached if item.kind == TRIGGER}
 
 
-def read_catalog(connection: Any, schemas: Collection[str]) -> Catalog:
+def read_catalog(connection: Connection, schemas: Collection[str]) -> Catalog:
     """Read the tables, views, triggers and constraints of the given schemas. This works under LOCK TABLES."""
 
     def read(columns: str, view: str, *schema_columns: str) -> list[tuple[str, ...]]:

@@ -9,13 +9,13 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Iterable
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from steps.backups.dumps.table_definition import read_exact_definition
 from steps.backups.swap.catalog import Catalog, read_catalog
 from steps.backups.swap.displaced_tables import Move
 from steps.backups.swap.staging import ForeignKey, Name, TemporaryNames, foreign_keys, qualified
-from steps.clients.mysql.connection import query, quoted, refuses_statement
+from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
 
 KEPT, LOST = "child-key", "lost-key"
 """The values of `Move.kind` for foreign keys that point from other tables to the swapped tables.
@@ -36,7 +36,7 @@ class ChildKey(NamedTuple):
     def __str__(self) -> str:
         return f"{self.key.name} of {'.'.join(self.child)}"
 
-    def move(self, connection: Any, kind: str) -> Move:
+    def move(self, connection: Connection, kind: str) -> Move:
         """Return the statements that drop and recreate the foreign key.
 
         ADD FOREIGN KEY would rebuild an index that MySQL generated for an earlier key. To prevent the rebuild, the
@@ -54,7 +54,7 @@ def child_of(move: Move) -> Name:
     return move.schema, json.loads(move.name)[0]
 
 
-def read_child_keys(connection: Any, parents: Collection[Name]) -> list[ChildKey]:
+def read_child_keys(connection: Connection, parents: Collection[Name]) -> list[ChildKey]:
     """Return the foreign keys that point from other tables to `parents`. The parent tables do not have to exist."""
     references = read_catalog(connection, {schema for schema, _ in parents}).references if parents else frozenset()
     return [
@@ -65,7 +65,7 @@ def read_child_keys(connection: Any, parents: Collection[Name]) -> list[ChildKey
     ]
 
 
-def add_missing(connection: Any, moves: Iterable[Move], catalog: Catalog) -> None:
+def add_missing(connection: Connection, moves: Iterable[Move], catalog: Catalog) -> None:
     """Recreate the foreign keys saved in `moves` that are missing from their tables. The tables must be locked."""
     present = {(item.child, item.name.lower()) for item in catalog.references}
     for move in moves:
@@ -74,7 +74,7 @@ def add_missing(connection: Any, moves: Iterable[Move], catalog: Catalog) -> Non
             query(connection, move.back)
 
 
-def rehearse(connection: Any, item: ChildKey, names: TemporaryNames) -> str:
+def rehearse(connection: Connection, item: ChildKey, names: TemporaryNames) -> str:
     """Test whether a foreign key can refer to the staged parent table. Return the server's error, or "".
 
     The test uses an empty copy of the child table.

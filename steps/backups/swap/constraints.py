@@ -13,7 +13,6 @@ import json
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any
 
 from steps.backups.dumps.ddl_reader import blank_quoted, create_table
 from steps.backups.dumps.metadata import RestorePlan
@@ -21,7 +20,7 @@ from steps.backups.dumps.table_definition import read_exact_definition
 from steps.backups.swap.catalog import CHECK, FOREIGN_KEY, Attached
 from steps.backups.swap.displaced_tables import Move
 from steps.backups.swap.staging import ForeignKey, Name, TemporaryNames, foreign_keys, live_name, qualified
-from steps.clients.mysql.connection import query, quoted, unquoted
+from steps.clients.mysql.connection import Connection, query, quoted, unquoted
 from steps.core.errors import Refused
 
 _CHECK = re.compile(r"^\s*CONSTRAINT (`(?:[^`]|``)*`) CHECK (\(.*\))( /\*!\d+ NOT ENFORCED \*/)?,?$", re.MULTILINE)
@@ -47,14 +46,14 @@ def planned_constraints(plan: RestorePlan) -> tuple[set[Attached], dict[Name, li
     return named, outward
 
 
-def add_foreign_keys(connection: Any, table: Name, keys: Sequence[ForeignKey]) -> None:
+def add_foreign_keys(connection: Connection, table: Name, keys: Sequence[ForeignKey]) -> None:
     """Add foreign keys without checking rows, which changes only metadata."""
     if keys:
         added = ", ".join(f"ADD {key}" for key in keys)
         query(connection, f"ALTER TABLE {qualified(table)} {added}, ALGORITHM=INPLACE")
 
 
-def rename_foreign_keys(connection: Any, table: Name, new_names: Mapping[str, str]) -> None:
+def rename_foreign_keys(connection: Connection, table: Name, new_names: Mapping[str, str]) -> None:
     """Rename the table's foreign keys that appear in `new_names`, in one atomic statement."""
     changes = [
         f"DROP FOREIGN KEY {quoted(key.name)}, ADD {replace(key, name=new_names[key.name])}"
@@ -65,7 +64,7 @@ def rename_foreign_keys(connection: Any, table: Name, new_names: Mapping[str, st
         query(connection, f"ALTER TABLE {qualified(table)} {', '.join(changes)}, ALGORITHM=INPLACE")
 
 
-def check_move(connection: Any, check: Attached) -> Move:
+def check_move(connection: Connection, check: Attached) -> Move:
     """Return the statements that drop a CHECK constraint and add it again."""
     found = _read_check(connection, check)
     alter = f"ALTER TABLE {qualified(check.table)}"
@@ -74,7 +73,7 @@ def check_move(connection: Any, check: Attached) -> Move:
     return Move("check", check.table[0], json.dumps([check.table[1], check.name]), away, back)
 
 
-def enforce_with_triggers(connection: Any, check: Attached, names: TemporaryNames) -> None:
+def enforce_with_triggers(connection: Connection, check: Attached, names: TemporaryNames) -> None:
     """Create triggers that reject the same rows as a CHECK constraint."""
     _, condition, not_enforced = _read_check(connection, check).groups()
     if not_enforced:
@@ -93,12 +92,12 @@ def enforce_with_triggers(connection: Any, check: Attached, names: TemporaryName
         )
 
 
-def _read_check(connection: Any, check: Attached) -> re.Match[str]:
+def _read_check(connection: Connection, check: Attached) -> re.Match[str]:
     definition = read_exact_definition(connection, *check.table)
     return next(found for found in _CHECK.finditer(definition) if unquoted(found[1]) == check.name)
 
 
-def carry_over_counter(connection: Any, old: Name, new: Name) -> None:
+def carry_over_counter(connection: Connection, old: Name, new: Name) -> None:
     """Copy the old table's auto-increment counter to the new table, so that no value is generated twice.
 
     Raises:
@@ -107,7 +106,7 @@ def carry_over_counter(connection: Any, old: Name, new: Name) -> None:
     raise_counter(connection, old, new, _counter(connection, old))
 
 
-def raise_counter(connection: Any, old: Name, new: Name, counter: int) -> None:
+def raise_counter(connection: Connection, old: Name, new: Name, counter: int) -> None:
     """Raise the auto-increment counter of table `new` to `counter`. `old` is used only in the error message."""
     if counter == 1 or counter <= _counter(connection, new):
         return
@@ -128,7 +127,7 @@ def raise_counter(connection: Any, old: Name, new: Name, counter: int) -> None:
         query(connection, f"ALTER TABLE {qualified(new)} AUTO_INCREMENT = {counter}, ALGORITHM=INPLACE")
 
 
-def _counter(connection: Any, table: Name) -> int:
+def _counter(connection: Connection, table: Name) -> int:
     # Read AUTO_INCREMENT from SHOW CREATE TABLE, because `information_schema.tables` returns a cached value.
     found = _COUNTER.search(blank_quoted(str(query(connection, f"SHOW CREATE TABLE {qualified(table)}")[0][1])))
     return int(found[1]) if found else 1

@@ -29,7 +29,7 @@ from steps.backups.dumps.server_schema import read_libraries
 from steps.backups.loading import objects as load_objects
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.rows import Target
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 from steps.cluster.restores.scope import ExistingObjects, Scope, displaced_schema_name
 from steps.cluster.restores.state import ROLLED_BACK, SCHEMA, Restore
 from steps.core.errors import Refused, StepError
@@ -80,7 +80,7 @@ _ROLLBACK_ORDER = ("library", "function", "procedure", "grant", "key", "place-ho
 
 
 def plan_moves(
-    connection: Any,
+    connection: Connection,
     scope: Scope,
     there: ExistingObjects,
     restore_id: str,
@@ -131,7 +131,7 @@ def is_replaced(table: tuple[str, str], scope: Scope, coverage: Coverage) -> boo
 
 
 def _foreign_keys(
-    connection: Any, moved: set[tuple[str, str]], keep_children: bool, scope: Scope, coverage: Coverage
+    connection: Connection, moved: set[tuple[str, str]], keep_children: bool, scope: Scope, coverage: Coverage
 ) -> list[Move]:
     """Return the foreign keys by which tables in `moved` reference tables that stay in place.
 
@@ -167,11 +167,11 @@ def _foreign_keys(
     return moves
 
 
-def _header(connection: Any) -> ddl_writer.Header:
+def _header(connection: Connection) -> ddl_writer.Header:
     return ddl_writer.Header("", str(query(connection, "SELECT VERSION()")[0][0]))
 
 
-def stored_programs(connection: Any, schema: str, coverage: Coverage = COMPLETE) -> list[Move]:
+def stored_programs(connection: Connection, schema: str, coverage: Coverage = COMPLETE) -> list[Move]:
     """Return a schema's events, routines and libraries, except those that the backup's filters left out."""
     header = _header(connection)
     events = query(connection, "SELECT event_name FROM information_schema.events WHERE event_schema = %s", [schema])
@@ -193,7 +193,7 @@ def stored_programs(connection: Any, schema: str, coverage: Coverage = COMPLETE)
     return moves
 
 
-def _grants(connection: Any, schema: str) -> list[Move]:
+def _grants(connection: Connection, schema: str) -> list[Move]:
     """Return the grants on a schema's routines and libraries. The server deletes them when the object is dropped."""
     rows = query(
         connection,
@@ -211,14 +211,14 @@ def _grants(connection: Any, schema: str) -> list[Move]:
     return moves
 
 
-def restore_grants(connection: Any, aside: DisplacedTables) -> None:
+def restore_grants(connection: Connection, aside: DisplacedTables) -> None:
     """Reapply the recorded grants on routines and libraries, skipping objects that no longer exist."""
     for move in aside.of("grant"):
         if _exists(connection, move):
             load_objects.run_statements(connection, f"grants of {move.schema}", statements(move.back))
 
 
-def _triggers(connection: Any, header: ddl_writer.Header, tables: set[tuple[str, str]]) -> list[Move]:
+def _triggers(connection: Connection, header: ddl_writer.Header, tables: set[tuple[str, str]]) -> list[Move]:
     rows = query(
         connection,
         "SELECT trigger_schema, event_object_table, trigger_name FROM information_schema.triggers"
@@ -232,7 +232,7 @@ def _triggers(connection: Any, header: ddl_writer.Header, tables: set[tuple[str,
     return moves
 
 
-def read_displaced(connection: Any, restore: Restore) -> DisplacedTables:
+def read_displaced(connection: Connection, restore: Restore) -> DisplacedTables:
     """Return the objects that a restore has recorded as replaced. They may not have been moved or dropped yet."""
     rows = query(
         connection,
@@ -242,7 +242,7 @@ def read_displaced(connection: Any, restore: Restore) -> DisplacedTables:
     return DisplacedTables(tuple(Move(*(str(value) for value in row)) for row in rows))
 
 
-def save_moves(connection: Any, restore: Restore, moves: Iterable[Move]) -> None:
+def save_moves(connection: Connection, restore: Restore, moves: Iterable[Move]) -> None:
     query(connection, "START TRANSACTION")
     query(connection, f"DELETE FROM {SCHEMA}.restore_aside WHERE restore_id = %s", [restore.id])
     restore_state.add_moves(connection, restore, moves)
@@ -268,7 +268,7 @@ _EXISTS_SQL = {
 }
 
 
-def _exists(connection: Any, move: Move) -> bool:
+def _exists(connection: Connection, move: Move) -> bool:
     names = json.loads(move.name) if move.kind in ("key", "grant") else [move.name]
     # Use a separate query for library grants, because `information_schema.libraries` requires MySQL 9.2.
     kind = "library grant" if move.kind == "grant" and names[0] == "library" else move.kind
@@ -314,7 +314,7 @@ def _rename(tables: list[Move], old_schemas: dict[str, str], *, back: bool) -> s
     return f"RENAME TABLE {', '.join(pairs)}"
 
 
-def nothing_displaced(connection: Any, aside: DisplacedTables) -> bool:
+def nothing_displaced(connection: Connection, aside: DisplacedTables) -> bool:
     """Return whether the restore replaces tables but has not moved any of them out of the live schemas yet.
 
     In that case the live names still refer to the old tables, so a rollback must not drop them. The rollback only has

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from steps.backups.loading.missing import MOST_NAMES
 from steps.backups.swap.displaced_tables import DisplacedTables, Move
 from steps.backups.swap.staging import ForeignKey, Name, qualified
-from steps.clients.mysql.connection import query, quoted, refuses_statement
+from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
 from steps.core.log import Progress, log
 
 KIND = "rows"
@@ -18,7 +17,7 @@ In such a row, the column `name` contains a summary, and the column `back` conta
 """
 
 
-def compare_old_tables(connection: Any, aside: DisplacedTables) -> list[Move]:
+def compare_old_tables(connection: Connection, aside: DisplacedTables) -> list[Move]:
     """Compare each replaced table with its restored version.
 
     Log and return one result for each table in which some of the old rows are now missing or different.
@@ -43,7 +42,7 @@ def describe_old_rows(aside: DisplacedTables) -> str:
     return "; ".join(results[:MOST_NAMES] + more)
 
 
-def _compare(connection: Any, old: Name, new: Name) -> tuple[str, str]:
+def _compare(connection: Connection, old: Name, new: Name) -> tuple[str, str]:
     import mysql.connector
 
     old_columns, key, integers = read_columns(connection, old)
@@ -78,7 +77,7 @@ def comparison_sql(old: Name, new: Name, key: list[str], common: list[str]) -> t
 
 
 def _compare_by_key(
-    connection: Any, old: Name, new: Name, key: list[str], common: list[str], integers: set[str]
+    connection: Connection, old: Name, new: Name, key: list[str], common: list[str], integers: set[str]
 ) -> tuple[str, str]:
     joined, absent, same = comparison_sql(old, new, key, common)
     # Show key values only if they are integers, because keys of other types may contain confidential data.
@@ -95,7 +94,7 @@ def _compare_by_key(
     return ", ".join(parts), f"SELECT o.* {joined} WHERE NOT ({same})"
 
 
-def read_columns(connection: Any, table: Name) -> tuple[list[str], list[str], set[str]]:
+def read_columns(connection: Connection, table: Name) -> tuple[list[str], list[str], set[str]]:
     """Return a table's quoted column names: all columns, primary key columns and integer columns."""
     rows = query(
         connection,
@@ -107,14 +106,14 @@ def read_columns(connection: Any, table: Name) -> tuple[list[str], list[str], se
     return [row[0] for row in named], [row[0] for row in named if row[1]], {row[0] for row in named if row[2]}
 
 
-def log_orphans(connection: Any, outward: Mapping[Name, Sequence[ForeignKey]]) -> None:
+def log_orphans(connection: Connection, outward: Mapping[Name, Sequence[ForeignKey]]) -> None:
     """Warn about restored rows whose parent rows, in tables that were not replaced, no longer exist."""
     for table, keys in outward.items():
         for key in keys:
             count_orphans(connection, table, key)
 
 
-def count_orphans(connection: Any, table: Name, key: ForeignKey) -> tuple[int | str, str]:
+def count_orphans(connection: Connection, table: Name, key: ForeignKey) -> tuple[int | str, str]:
     """Count the rows that violate a foreign key, and log the count.
 
     Return the count and a query that selects those rows. If the server cannot count them, an error message is returned

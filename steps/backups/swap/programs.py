@@ -11,7 +11,6 @@ import re
 from collections.abc import Iterable
 from dataclasses import replace
 from itertools import groupby
-from typing import Any
 
 from steps.backups.dumps.ddl_reader import Statement, statements
 from steps.backups.dumps.metadata import RestorePlan, SchemaPlan, ViewPlan
@@ -20,7 +19,7 @@ from steps.backups.loading.objects import VIEW_SQL_MODE, create_views, dependent
 from steps.backups.swap import displaced_tables
 from steps.backups.swap.catalog import read_catalog
 from steps.backups.swap.staging import TemporaryNames, create_schema_statement, qualified
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 from steps.core.errors import StepError
 
 _ORDER = (("library",), ("function", "procedure"))
@@ -32,7 +31,7 @@ _USING = re.compile(r"^\s*USING \(.*", re.MULTILINE)
 
 
 def rehearse_programs(
-    connection: Any, plan: RestorePlan, staged: RestorePlan, names: TemporaryNames, missing: MissingObjects
+    connection: Connection, plan: RestorePlan, staged: RestorePlan, names: TemporaryNames, missing: MissingObjects
 ) -> None:
     """Create the libraries, routines and views in the staging schemas, and record those that the server refuses."""
 
@@ -54,7 +53,7 @@ def rehearse_programs(
     create_views(connection, staged, missing)
 
 
-def has_collation(connection: Any, schema: str, statement: str) -> bool:
+def has_collation(connection: Connection, schema: str, statement: str) -> bool:
     """Return whether a schema already has the collation that a CREATE or ALTER DATABASE statement sets.
 
     The result is also true if the statement sets no collation.
@@ -69,13 +68,13 @@ def has_collation(connection: Any, schema: str, statement: str) -> bool:
     return bool(query(connection, sql, [schema, *found.groups()]))
 
 
-def alter_schema(connection: Any, schema: str, statement: str) -> None:
+def alter_schema(connection: Connection, schema: str, statement: str) -> None:
     """Apply the options of a CREATE or ALTER DATABASE statement to a schema."""
     is_alter = statement.startswith("ALTER")
     query(connection, statement if is_alter else displaced_tables.with_schema_name(statement, "ALTER DATABASE", schema))
 
 
-def replace_programs(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
+def replace_programs(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> None:
     """Replace the options, libraries, routines and views of each fully restored schema, and drop its events."""
     for schema in _whole(plan):
         created = create_schema_statement(schema)
@@ -105,7 +104,7 @@ def replace_programs(connection: Any, plan: RestorePlan, missing: MissingObjects
             query(connection, move.away)
 
 
-def _replace_views(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
+def _replace_views(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> None:
     def created(schema: str, view: ViewPlan) -> bool:
         todo = (
             replace(each, sql=_CREATE.sub(r"\1 OR REPLACE ", each.sql))

@@ -28,7 +28,7 @@ from steps.backups.swap.programs import has_collation
 from steps.backups.swap.short_locks import TryAgain, lock_tables
 from steps.backups.swap.staging import ForeignKey, Name, TemporaryNames, create_schema_statement, live_name, qualified
 from steps.backups.swap.triggers import Trigger
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 from steps.cluster.restores.scope import ExistingObjects
 from steps.cluster.restores.state import SCHEMA, Restore
 from steps.core.errors import Refused, StepError
@@ -62,7 +62,7 @@ class Swap:
         self._constraints, self._outward = swap_constraints.planned_constraints(plan)
         self._pending, self._swapped = restore_state.swap_markers(restore)
 
-    def check_names(self, connection: Any) -> None:
+    def check_names(self, connection: Connection) -> None:
         """Raise Refused if a table that is not being replaced uses the name of a restored trigger or constraint."""
         wanted = self._constraints | {Attached(item.table, TRIGGER, item.name) for item in self._triggers}
         identities = {item.identity for item in wanted}
@@ -78,7 +78,7 @@ class Swap:
                 "the restore again."
             )
 
-    def run(self, connection: Any) -> None:
+    def run(self, connection: Connection) -> None:
         """Make one attempt to swap the staged and live tables. `with_short_locks` provides the connection."""
         catalog = self._read(connection)
         if self._swapped not in catalog.tables:
@@ -103,7 +103,7 @@ class Swap:
     def _child_keys(self) -> list[displaced_tables.Move]:
         return displaced_tables.read_displaced(self._state, self._restore).of(swap_children.KEPT, swap_children.LOST)
 
-    def _read(self, connection: Any) -> Catalog:
+    def _read(self, connection: Connection) -> Catalog:
         staging = self._names.schemas
         parents = {key.parent[0] for keys in self._outward.values() for key in keys}
         related = parents | {move.schema for move in self._child_keys()}
@@ -124,7 +124,7 @@ class Swap:
                 return name
         raise StepError(f"The loaded copy of {'.'.join(table)} no longer exists. Run the restore again.")
 
-    def _record_old_objects(self, connection: Any, catalog: Catalog) -> None:
+    def _record_old_objects(self, connection: Connection, catalog: Catalog) -> None:
         """Save the current definitions of the objects to be replaced, because they may have changed during the load."""
         existing = ExistingObjects(catalog.schemas, frozenset(filter(self._is_old, catalog.tables | catalog.views)))
         moves = displaced_tables.plan_moves(
@@ -137,7 +137,7 @@ class Swap:
         own = [move for move in moves if not (move.kind == "trigger" and move.name.startswith(self._names.prefix))]
         displaced_tables.save_moves(self._state, self._restore, [*own, *recorded])
 
-    def _create_schemas(self, connection: Any) -> None:
+    def _create_schemas(self, connection: Connection) -> None:
         existing = self._read(connection).schemas
         wanted = {schema.name: create_schema_statement(schema) for schema in self._plan.schemas}
         moves = displaced_tables.read_displaced(self._state, self._restore).of("schema")
@@ -161,7 +161,7 @@ class Swap:
         # MySQL implicitly locks any existing parent table that LOCK TABLES omits.
         return sorted(own | children | parents & catalog.tables | self._new & catalog.views)
 
-    def _prepare(self, connection: Any, catalog: Catalog) -> None:
+    def _prepare(self, connection: Connection, catalog: Catalog) -> None:
         for table in sorted(self._new):
             location = self._location(table, catalog)
             if table in catalog.tables:
@@ -205,7 +205,7 @@ class Swap:
             )
         ]
 
-    def _add_missing_keys(self, connection: Any, table: Name, keys: list[ForeignKey], catalog: Catalog) -> None:
+    def _add_missing_keys(self, connection: Connection, table: Name, keys: list[ForeignKey], catalog: Catalog) -> None:
         absent = [
             key
             for key in keys
@@ -214,7 +214,7 @@ class Swap:
         ]
         swap_constraints.add_foreign_keys(connection, table, absent)
 
-    def _rename(self, connection: Any, catalog: Catalog) -> None:
+    def _rename(self, connection: Connection, catalog: Catalog) -> None:
         old_schemas = self._old_schemas()
         staying = catalog.tables_with_triggers() | catalog.views
         old = sorted({*filter(self._is_old, catalog.tables), *(self._new & catalog.views)})
@@ -225,7 +225,7 @@ class Swap:
         _rename_tables(connection, [*pairs, (self._pending, self._swapped)])
         log("tables-displaced", tables=len(old), schemas=old_schemas)
 
-    def _move_old_tables(self, connection: Any) -> None:
+    def _move_old_tables(self, connection: Connection) -> None:
         aside = displaced_tables.read_displaced(self._state, self._restore)
         old_schemas = aside.schemas
         catalog = self._read(connection)
@@ -242,7 +242,7 @@ class Swap:
             query(connection, f"DROP TRIGGER {qualified((trigger.table[0], trigger.name))}")
         _rename_tables(connection, [pair for pair in final.items() if pair[0] in catalog.tables])
 
-    def _finish_new_tables(self, connection: Any) -> None:
+    def _finish_new_tables(self, connection: Connection) -> None:
         catalog = self._read(connection)
         swap_children.add_missing(connection, self._child_keys(), catalog)
         for trigger in swap_triggers.waiting_triggers(self._triggers, self._names, catalog.attached):
@@ -266,6 +266,6 @@ def _by_table(attached: Iterable[Attached]) -> dict[Name, list[str]]:
     return names
 
 
-def _rename_tables(connection: Any, pairs: list[tuple[Name, Name]]) -> None:
+def _rename_tables(connection: Connection, pairs: list[tuple[Name, Name]]) -> None:
     if pairs:
         query(connection, f"RENAME TABLE {', '.join(f'{qualified(old)} TO {qualified(new)}' for old, new in pairs)}")

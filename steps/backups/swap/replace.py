@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any
 
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.dumps.source import Source
@@ -31,7 +30,7 @@ from steps.backups.swap.rename import Swap
 from steps.backups.swap.short_locks import lock_tables, with_short_locks
 from steps.backups.swap.staging import TemporaryNames, live_name, qualified, staged_plan
 from steps.backups.swap.triggers import Trigger
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import DISCARDING, ROLLED_BACK, STAGING_PHASES, SWAP, SWAPPED, Restore, read_restores
 from steps.core.errors import Refused, StepError, Temporary
@@ -55,7 +54,7 @@ class Hooks:
 
 
 def replace_tables(
-    connection: Any,
+    connection: Connection,
     source: Source,
     target: Target,
     plan: RestorePlan,
@@ -113,7 +112,7 @@ def replace_tables(
 
 
 def _stage(
-    connection: Any,
+    connection: Connection,
     source: Source,
     target: Target,
     plan: RestorePlan,
@@ -149,19 +148,24 @@ def _stage(
     restore_state.enter_phase(connection, state, SWAP)
 
 
-def _kept_child_keys(connection: Any, plan: RestorePlan) -> list[swap_children.ChildKey]:
+def _kept_child_keys(connection: Connection, plan: RestorePlan) -> list[swap_children.ChildKey]:
     """Return the foreign keys from tables that the backup left out to the restored tables."""
     keys = swap_children.read_child_keys(connection, {live_name(table) for table in plan.tables})
     return [item for item in keys if plan.coverage.leaves_out("table", *item.child)]
 
 
 def _finish(
-    connection: Any, target: Target, plan: RestorePlan, state: Restore, triggers: list[Trigger], missing: MissingObjects
+    connection: Connection,
+    target: Target,
+    plan: RestorePlan,
+    state: Restore,
+    triggers: list[Trigger],
+    missing: MissingObjects,
 ) -> None:
     names = TemporaryNames(state)
     aside = displaced_tables.read_displaced(connection, state)
 
-    def replace_objects(worker: Any) -> None:
+    def replace_objects(worker: Connection) -> None:
         attached = read_catalog(worker, names.schemas).attached
         for trigger in swap_triggers.waiting_triggers(triggers, names, attached):
             if not swap_programs.has_collation(worker, trigger.table[0], trigger.database):
@@ -178,7 +182,7 @@ def _finish(
     with_short_locks(target, names.schemas, lambda worker: _drop_temporary_objects(worker, state))
 
 
-def _compare(connection: Any, target: Target, plan: RestorePlan, state: Restore) -> None:
+def _compare(connection: Connection, target: Target, plan: RestorePlan, state: Restore) -> None:
     aside = displaced_tables.read_displaced(connection, state)
     with target.session(ALTER_TIMEOUT_SECONDS) as worker:
         results = old_rows.compare_old_tables(worker, aside)
@@ -188,7 +192,7 @@ def _compare(connection: Any, target: Target, plan: RestorePlan, state: Restore)
     displaced_tables.save_moves(connection, state, [*(m for m in aside.moves if m.kind != old_rows.KIND), *results])
 
 
-def discard(connection: Any, target: Target, state: Restore) -> None:
+def discard(connection: Connection, target: Target, state: Restore) -> None:
     """Remove the staged tables and temporary objects of a restore that never reached the swap.
 
     This works without access to the backup.
@@ -199,7 +203,7 @@ def discard(connection: Any, target: Target, state: Restore) -> None:
     names = TemporaryNames(state)
     aside = displaced_tables.read_displaced(connection, state)
 
-    def remove(worker: Any) -> None:
+    def remove(worker: Connection) -> None:
         if restore_state.is_swapped(state, read_existing_objects(worker)):
             raise Temporary(f"The restore of {state.backup} has just replaced {state.scope}. Run it again to finish.")
         restore_state.enter_phase(connection, state, DISCARDING)
@@ -223,7 +227,7 @@ def discard(connection: Any, target: Target, state: Restore) -> None:
     log("staged-tables-discarded", backup=state.backup, scope=str(state.scope))
 
 
-def _drop_temporary_objects(connection: Any, state: Restore) -> None:
+def _drop_temporary_objects(connection: Connection, state: Restore) -> None:
     """Drop a restore's staging schemas and its temporary tables and views. The replaced tables are never dropped."""
     names = TemporaryNames(state)
     catalog = read_catalog(connection, names.schemas)

@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 
 from steps.backups.loading.rows import Target
 from steps.backups.swap.staging import Name, qualified
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.cluster.restores.state import LOCK
 from steps.core.errors import Temporary
 from steps.core.log import log
@@ -66,7 +66,7 @@ def with_short_locks(target: Target, schemas: Collection[str], work: Callable[[A
     )
 
 
-def lock_tables(connection: Any, tables: Collection[Name]) -> None:
+def lock_tables(connection: Connection, tables: Collection[Name]) -> None:
     """Take write locks on the given tables. MySQL also locks the tables that their triggers use."""
     # With binary logging on, locking MyISAM and InnoDB tables together violates GTID consistency (error 1785).
     # Turning off binary logging for LOCK TABLES is safe, because that statement is never replicated.

@@ -11,7 +11,6 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
-from typing import Any
 
 from steps.backups.dumps.ddl_reader import statements
 from steps.backups.dumps.metadata import RestorePlan, SchemaPlan, TablePlan
@@ -21,7 +20,7 @@ from steps.backups.loading.rows import SQL_MODE
 from steps.backups.swap.catalog import TRIGGER, Attached
 from steps.backups.swap.displaced_tables import Move
 from steps.backups.swap.staging import Name, TemporaryNames, create_schema_statement, live_name, qualified
-from steps.clients.mysql.connection import query, quoted, refuses_statement
+from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
 from steps.core.errors import StepError
 
 _NAME = r"""(?:`(?:[^`]|``)*`|"(?:[^"]|"")*"|[\w$]+)"""
@@ -114,7 +113,9 @@ def _triggers_of(schema: SchemaPlan, table: TablePlan) -> list[Trigger]:
     return found
 
 
-def rehearse_triggers(connection: Any, triggers: list[Trigger], names: TemporaryNames, missing: MissingObjects) -> None:
+def rehearse_triggers(
+    connection: Connection, triggers: list[Trigger], names: TemporaryNames, missing: MissingObjects
+) -> None:
     """Create and drop a temporary copy of each trigger on its staged table. Record the triggers that are rejected."""
     import mysql.connector
 
@@ -131,7 +132,7 @@ def rehearse_triggers(connection: Any, triggers: list[Trigger], names: Temporary
         query(connection, drop)
 
 
-def create_stand_in(connection: Any, trigger: Trigger, table: Name, names: TemporaryNames) -> None:
+def create_stand_in(connection: Connection, trigger: Trigger, table: Name, names: TemporaryNames) -> None:
     """Create a trigger's stand-in (its temporary copy) on the new table, whose current name is `table`.
 
     When the stand-in fires, it queries the data dictionary to see whether the real trigger exists. This query uses the
@@ -160,7 +161,7 @@ def create_stand_in(connection: Any, trigger: Trigger, table: Name, names: Tempo
         _create(connection, trigger, table, name, start + end)
 
 
-def hand_over(connection: Any, trigger: Trigger, names: TemporaryNames, attached: Collection[Attached]) -> None:
+def hand_over(connection: Connection, trigger: Trigger, names: TemporaryNames, attached: Collection[Attached]) -> None:
     """Replace a trigger's temporary copy with the real trigger, keeping the firing order. The table must be locked."""
     stand_in = trigger.stand_in(names)
     if Attached(trigger.table, TRIGGER, trigger.name) not in attached:
@@ -176,7 +177,7 @@ def waiting_triggers(triggers: list[Trigger], names: TemporaryNames, attached: C
     return [trigger for trigger in triggers if Attached(trigger.table, TRIGGER, trigger.stand_in(names)) in attached]
 
 
-def _create(connection: Any, trigger: Trigger, table: Name, name: str, body: str) -> None:
+def _create(connection: Connection, trigger: Trigger, table: Name, name: str, body: str) -> None:
     import mysql.connector
 
     reset = f"SET NAMES utf8mb4, sql_mode = '{SQL_MODE}'"

@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from dataclasses import asdict, dataclass, replace
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import KubeApi, Object
 from steps.clients.kube.retry import retry_on_conflict
 from steps.core.errors import Refused
 from steps.core.log import log
@@ -61,7 +61,7 @@ def is_cordoned(node: Object) -> bool:
     return bool((node.get("spec") or {}).get("unschedulable"))
 
 
-def cordon(kube: Kube, name: str, note: Cordon) -> Cordon:
+def cordon(kube: KubeApi, name: str, note: Cordon) -> Cordon:
     """Cordon a node, and record the owning workflow in an annotation. A second call does not rewrite the annotation.
 
     Returns:
@@ -96,7 +96,7 @@ def cordon(kube: Kube, name: str, note: Cordon) -> Cordon:
     return retry_on_conflict(change, f"Node {name} could not be cordoned")
 
 
-def release(kube: Kube, name: str, workflow: str) -> str:
+def release(kube: KubeApi, name: str, workflow: str) -> str:
     """Uncordon a node if this workflow cordoned it, and remove the annotation. This is safe to repeat.
 
     Args:
@@ -122,13 +122,13 @@ def release(kube: Kube, name: str, workflow: str) -> str:
     return retry_on_conflict(change, f"Node {name} could not be uncordoned")
 
 
-def cordons_of_namespace(kube: Kube) -> list[tuple[str, Cordon]]:
+def cordons_of_namespace(kube: KubeApi) -> list[tuple[str, Cordon]]:
     """Return the name and annotation of each node that was cordoned by a workflow in this client's namespace."""
     notes = [(str(node["metadata"]["name"]), read(node)) for node in kube.all("nodes")]
     return [(name, note) for name, note in notes if note is not None and note.namespace == kube.namespace]
 
 
-def _write(kube: Kube, node: Object, note: str | None, *, cordoned: bool) -> None:
+def _write(kube: KubeApi, node: Object, note: str | None, *, cordoned: bool) -> None:
     kube.patch(
         "nodes",
         str(node["metadata"]["name"]),

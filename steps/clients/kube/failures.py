@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import FAILED
 
 NOTIFY = "tiphys-notify"

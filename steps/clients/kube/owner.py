@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import KubeApi, Object
 
 
-def owner_of(kube: Kube, workflow: str) -> Object | None:
+def owner_of(kube: KubeApi, workflow: str) -> Object | None:
     """Return an owner reference to a Workflow, or None if the Workflow does not exist."""
     for item in kube.all("workflows", fields=f"metadata.name={workflow}"):
         if item["metadata"]["name"] == workflow:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 
 
 def name_of(obj: Object) -> str:

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.cordon import is_cordoned
 
 _BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.core.errors import BadParameters
 
 OVER = ("Succeeded", "Failed", "Error")

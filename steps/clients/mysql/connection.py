@@ -6,10 +6,16 @@ import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 from steps.clients.mysql.tls import NOT_VERIFIED, SETTING, Trust, is_required
 from steps.core.errors import Refused, StepError, Temporary
+
+if TYPE_CHECKING:
+    from steps.clients.mysql import driver
+
+Connection: TypeAlias = "driver.Connection"
+"""The type of an open connection. It is a forward reference, because importing the driver slows a step's start."""
 
 NO_ROW_LIMIT = "sql_select_limit = 18446744073709551615"
 """SET SESSION clause for reading all rows. A server-wide sql_select_limit would silently truncate results."""
@@ -52,7 +58,7 @@ def connect(
     read_timeout: float | None = 30.0,
     tls: bool = True,
     local_infile: bool = False,
-) -> Any:
+) -> Connection:
     """Open a connection in autocommit mode with the pure-Python mysql.connector driver.
 
     If the credentials have a `trust`, TLS is required and the certificate is verified. Otherwise TLS is used if the
@@ -70,7 +76,7 @@ def connect(
         mysql.connector.Error: The connection failed. Use `session` to get a `StepError` instead.
         Refused: mysql-tls-verify is on, and the credentials have no `trust`.
     """
-    from steps.clients.mysql.driver import Connection
+    from steps.clients.mysql import driver
 
     if credentials.trust is None and is_required():
         raise Refused(
@@ -81,7 +87,7 @@ def connect(
     if read_timeout is not None:
         timeouts = {"read_timeout": max(1, round(read_timeout)), "write_timeout": max(1, round(read_timeout))}
     workflow = os.environ.get("TIPHYS_WORKFLOW")
-    return Connection(
+    return driver.Connection(
         trust=credentials.trust,
         is_router=port in (ROUTER_RW_PORT, ROUTER_RO_PORT),
         host=host,
@@ -100,7 +106,7 @@ def connect(
 
 
 @contextmanager
-def session(host: str, port: int, credentials: Credentials, *, what: str = "", **options: Any) -> Iterator[Any]:
+def session(host: str, port: int, credentials: Credentials, *, what: str = "", **options: Any) -> Iterator[Connection]:
     """Open a connection for the duration of a block, and convert driver errors to step errors.
 
     Args:
@@ -135,7 +141,7 @@ def require_verified_router(address: str, credentials: Credentials) -> None:
             pass
 
 
-def close(connection: Any) -> None:
+def close(connection: Connection) -> None:
     """Close a connection, even if it is already broken."""
     import mysql.connector
 
@@ -172,7 +178,7 @@ def translate_error(error: Any, server: str, user: str) -> StepError:
     return StepError(f"MySQL at {server} failed: {message}")
 
 
-def query(connection: Any, sql: str, parameters: Sequence[Any] = ()) -> list[tuple[Any, ...]]:
+def query(connection: Connection, sql: str, parameters: Sequence[Any] = ()) -> list[tuple[Any, ...]]:
     """Run one statement and return its rows, or an empty list if it has no result set.
 
     Args:
@@ -185,6 +191,10 @@ def query(connection: Any, sql: str, parameters: Sequence[Any] = ()) -> list[tup
         return list(cursor.fetchall()) if cursor.with_rows else []
     finally:
         cursor.close()
+
+
+QUOTED_NAME = r"`(?:[^`]|``)*`"
+"""Regular expression for an identifier in backticks."""
 
 
 def quoted(name: str) -> str:

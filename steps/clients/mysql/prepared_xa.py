@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
-
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.core.log import log
 
 
-def read_prepared(connection: Any) -> list[str]:
+def read_prepared(connection: Connection) -> list[str]:
     """Return the XIDs of a server's prepared transactions, in the syntax of XA COMMIT and XA ROLLBACK."""
     return sorted(
         _xid(format_id, length, bytes.fromhex(str(data).removeprefix("0x")))
@@ -41,7 +39,7 @@ def how_to_finish(xids: list[str]) -> str:
     )
 
 
-def announce_prepared(connection: Any) -> str:
+def announce_prepared(connection: Connection) -> str:
     """Log a server's prepared transactions, if any, and return the statements that would end them."""
     if xids := read_prepared(connection):
         log("xa-transactions-prepared", xids=xids, next=how_to_finish(xids))

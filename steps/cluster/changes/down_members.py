@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 
-from steps.clients.kube.client import Kube
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.record import read_annotation, rebuild_advice
 from steps.cluster.locks.waiting_rollback import waiting

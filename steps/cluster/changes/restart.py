@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound, TooManyRequests, Unreachable
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
@@ -29,6 +29,7 @@ from steps.cluster.changes.restart_plan import (
     server_instance,
 )
 from steps.cluster.changes.set_primary import move_primary
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.topology import Topology
 from steps.cluster.waiting import OPERATOR_SECONDS, ClusterSnapshot, read_cluster, wait_until

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Any
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.cluster.changes.election import DEFAULT_WEIGHT, choose_primary
 from steps.cluster.topology import Member, Topology

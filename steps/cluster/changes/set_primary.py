@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.cluster.client import Kube
 from steps.cluster.topology import read_topology
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import Refused, StepError, Temporary

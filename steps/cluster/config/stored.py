@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.option_file import settings_of
+from steps.cluster.client import Kube
 from steps.core.errors import BadParameters, Refused, Temporary
 from steps.core.log import log
 

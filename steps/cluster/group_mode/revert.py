@@ -12,7 +12,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from datetime import datetime
 
-    from steps.clients.kube.client import Kube, Object
+    from steps.clients.kube.api import Object
+    from steps.cluster.client import Kube
 
 SECONDS = 120.0
 """Timeout for the switch back to single-primary mode."""

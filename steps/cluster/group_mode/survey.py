@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
-
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.group_mode.plan import GroupInventory, Server
 from steps.cluster.topology import Topology
 from steps.core.errors import StepError
@@ -80,7 +78,7 @@ def inspect_group(topology: Topology, credentials: Credentials) -> GroupInventor
     )
 
 
-def server_of(connection: Any) -> Server:
+def server_of(connection: Connection) -> Server:
     single, isolation, increment, offset, server_id = query(connection, SETTINGS_SQL)[0]
     return Server(
         single=bool(single),
@@ -94,5 +92,5 @@ def server_of(connection: Any) -> Server:
     )
 
 
-def _column(connection: Any, sql: str) -> list[str]:
+def _column(connection: Connection, sql: str) -> list[str]:
     return [str(row[0]) for row in query(connection, sql)]

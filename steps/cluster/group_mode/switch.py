@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.cluster.changes.election import applier_queues, choose_primary, election_weights
+from steps.cluster.client import Kube
 from steps.cluster.group_mode.plan import Mode, numbering
 from steps.cluster.group_mode.survey import inspect_group
 from steps.cluster.locks import multi_primary

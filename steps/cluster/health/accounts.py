@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.cluster.client import Kube
 from steps.cluster.health.finding import WARNING, Finding, first, unknown
 from steps.cluster.operator.accounts import drop_statement, foreign_accounts, names_in_secrets
 from steps.cluster.topology import Topology

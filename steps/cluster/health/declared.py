@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
 from steps.cluster.policy.declaration import PROTECTED

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.cordon import Cordon
 from steps.clients.kube.pods import last_change, name_of
 from steps.clients.kube.scheduling import selector_matches

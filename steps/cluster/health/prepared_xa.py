@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.prepared_xa import how_to_finish, read_prepared
 from steps.cluster.health.finding import WARNING, Finding, first
 from steps.cluster.health.servers import Server
@@ -18,7 +17,7 @@ WHERE trx_mysql_thread_id = 0 AND trx_started <= CONVERT_TZ(NOW(), @@time_zone, 
 """
 
 
-def read_long_prepared(connection: Any, seconds: int = LONG_SECONDS) -> tuple[str, ...]:
+def read_long_prepared(connection: Connection, seconds: int = LONG_SECONDS) -> tuple[str, ...]:
     """Return all prepared XIDs of a server if any transaction has been prepared for more than `seconds`.
 
     Recently prepared XIDs are then included too, because MySQL does not report an age per XID.

@@ -3,12 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
-from steps.clients.kube.client import Kube
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import abandoning_finalizers, is_ready, name_of, release_command
-from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import (
+    ROUTER_RO_PORT,
+    ROUTER_RW_PORT,
+    SERVER_PORT,
+    Connection,
+    Credentials,
+    query,
+    session,
+)
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.health.facts import Facts, OpenRestore, Queues, Route, several_primaries
 from steps.cluster.topology import QUEUES_SQL, Topology, executed_gtids, server_addresses
@@ -137,7 +144,7 @@ def _restores(topology: Topology, credentials: Credentials, timeout: float) -> l
         return []
 
 
-def open_restores(connection: Any) -> list[OpenRestore]:
+def open_restores(connection: Connection) -> list[OpenRestore]:
     """Return the unfinished restores that are recorded on a server."""
     from steps.cluster.restores.state import ENDED_PHASES, LOCK, read_restores
 
@@ -149,7 +156,7 @@ def open_restores(connection: Any) -> list[OpenRestore]:
     ]
 
 
-def beyond_primary(connection: Any, gtids: str) -> str:
+def beyond_primary(connection: Connection, gtids: str) -> str:
     """Return the subset of `gtids` that the connected server still lacks after `ERRANT_SECONDS`.
 
     The wait avoids false alarms. A secondary may commit a transaction just before the primary does, and after a fault

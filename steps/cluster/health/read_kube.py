@@ -7,9 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 
 from steps.clients.kube import cordon
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.kube.workflows import phase_of
+from steps.cluster.client import Kube
 from steps.cluster.config import stored as cluster_config
 from steps.cluster.health.placement import Note, Placement
 from steps.cluster.health.servers import Server

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
-from typing import Any
 
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.health.prepared_xa import read_long_prepared
 from steps.cluster.health.servers import Server
 from steps.cluster.restores.recovery import LOCK, has_channel, read_recovery
@@ -49,7 +48,7 @@ def read_servers(addresses: Mapping[str, str], credentials: Credentials, timeout
         return list(pool.map(read_one, sorted(addresses)))
 
 
-def read_server(connection: Any, pod: str) -> Server:
+def read_server(connection: Connection, pod: str) -> Server:
     """Read the state of a server over an open connection."""
     clock, error = min((_clock(connection) for _ in range(CLOCK_TRIES)), key=lambda pair: pair[1])
     status = dict(query(connection, "SHOW STATUS WHERE variable_name IN ('Ssl_server_not_after', 'Threads_connected')"))
@@ -82,7 +81,7 @@ def not_after(text: str) -> datetime | None:
         return None
 
 
-def _clock(connection: Any) -> tuple[float, float]:
+def _clock(connection: Connection) -> tuple[float, float]:
     """Return how far the server's clock is ahead of the local clock, and the uncertainty, both in seconds."""
     sent = datetime.now(UTC)
     server_time = query(connection, "SELECT UTC_TIMESTAMP(6)")[0][0].replace(tzinfo=UTC)
@@ -90,7 +89,7 @@ def _clock(connection: Any) -> tuple[float, float]:
     return (server_time - sent - round_trip / 2).total_seconds(), round_trip.total_seconds() / 2
 
 
-def _stored(connection: Any, settings: Mapping[str, str]) -> int:
+def _stored(connection: Connection, settings: Mapping[str, str]) -> int:
     stored = int(query(connection, STORED_SQL)[0][0]) + int(settings.get("innodb_redo_log_capacity") or 0)
     if settings.get("log_bin") == "ON":
         stored += sum(int(row[1]) for row in query(connection, "SHOW BINARY LOGS"))

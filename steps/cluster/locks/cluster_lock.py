@@ -12,10 +12,11 @@ from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.kube.workflows import OVER
+from steps.cluster.client import Kube
 from steps.cluster.locks import journal, multi_primary
 from steps.cluster.locks.record import ANNOTATION, SEEN_PRIMARY, ClusterLock, from_values, held_message, read_annotation
 from steps.core.errors import Refused, StepError

@@ -8,8 +8,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Any
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.retry import retry_on_conflict
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.record import ClusterLock
 from steps.core.errors import StepError, Temporary

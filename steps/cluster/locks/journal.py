@@ -10,8 +10,8 @@ import json
 from dataclasses import dataclass, replace
 from typing import Any
 
-from steps.clients.kube.client import Kube
 from steps.clients.kube.retry import retry_on_conflict
+from steps.cluster.client import Kube
 from steps.cluster.locks.record import ClusterLock, from_values
 from steps.core.errors import BadParameters
 

@@ -12,9 +12,10 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.retry import retry_on_conflict
+from steps.cluster.client import Kube
 from steps.cluster.locks.record import held_message, read_annotation
 from steps.core.errors import Refused
 

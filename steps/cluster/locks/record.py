@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 
 ANNOTATION = "tiphys.dev/drill"
 """The InnoDBCluster annotation in which the lock is stored."""

@@ -10,12 +10,12 @@ import re
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any
 
-from steps.clients.kube.client import Kube
 from steps.clients.kube.errors import NotFound
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, quoted, session
-from steps.cluster.cluster_set import METADATA, query_metadata, read_cluster_set
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, quoted, session
+from steps.cluster.client import Kube
+from steps.cluster.cluster_set import query_metadata, read_cluster_set
+from steps.cluster.operator.names import METADATA
 from steps.core.errors import StepError
 from steps.core.log import log
 
@@ -77,7 +77,7 @@ def names_in_secrets(kube: Kube, cluster: str) -> tuple[str, ...]:
         return ()
 
 
-def names_on_server(connection: Any) -> tuple[str, ...]:
+def names_on_server(connection: Connection) -> tuple[str, ...]:
     """Return the accounts that have both a name and a privilege that the operator gives to its own or Router's account.
 
     This also finds the accounts that have no Secret here: those of the other clusters in a ClusterSet, and those that
@@ -86,12 +86,14 @@ def names_on_server(connection: Any) -> tuple[str, ...]:
     return tuple(sorted(user for (user,) in query(connection, _WITH_OPERATOR_GRANTS) if _OPERATOR_NAME.fullmatch(user)))
 
 
-def internal_names(connection: Any, operator_accounts: Collection[str]) -> list[str]:
+def internal_names(connection: Connection, operator_accounts: Collection[str]) -> list[str]:
     """Return the user names of all internal accounts on a server."""
     return sorted({user for user, _ in query(connection, _ACCOUNTS) if is_internal(user, operator_accounts)})
 
 
-def foreign_accounts(connection: Any, own: Collection[str], recorded: Collection[str] = ()) -> list[tuple[str, str]]:
+def foreign_accounts(
+    connection: Connection, own: Collection[str], recorded: Collection[str] = ()
+) -> list[tuple[str, str]]:
     """Return the operator and Router accounts that came with the data of another cluster, as (user, host).
 
     The result is empty if `own` is empty or the ClusterSet has other clusters, because any account may be in use.
@@ -106,7 +108,7 @@ def foreign_accounts(connection: Any, own: Collection[str], recorded: Collection
     return [(user, host) for user, host in query(connection, _ACCOUNTS) if user in names]
 
 
-def unused_generated_accounts(connection: Any) -> list[tuple[str, str]]:
+def unused_generated_accounts(connection: Connection) -> list[tuple[str, str]]:
     """Return the accounts of MySQL Shell and Router that neither the metadata nor a replication channel refers to.
 
     Do not call this while a server is joining, because MySQL Shell creates its account before it registers the server.

@@ -6,10 +6,11 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.cluster.changes.restart_plan import SERVER_CONTAINER, last_failure
+from steps.cluster.client import Kube
 
 ROUTER_CONTAINER = "router"
 STRATEGY_ANNOTATION = "tiphys.dev/update-strategy"

@@ -5,17 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from steps.clients.kube.client import Kube
 from steps.clients.kube.errors import Invalid, NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, close, connect
+from steps.cluster.client import Kube
 from steps.cluster.operator.accounts import create_admin_statements
+from steps.cluster.operator.names import METADATA
 from steps.cluster.spec.innodbcluster import new_password
 from steps.core.errors import Temporary
 
 USER = "localroot"
 """The socket-only superuser account that the operator creates on each server (9.1.0-2.2.2, sidecar_main.py)."""
-
-METADATA = "mysql_innodb_cluster_metadata"
 DENIED = (1045, 1130, 1698)
 """MySQL errors for a denied login: wrong password, no account for this host, and denied without a password."""
 

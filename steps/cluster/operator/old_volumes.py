@@ -11,10 +11,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.cluster.operator.old_server import USER, OldServer
 from steps.cluster.spec.innodbcluster import claim_name, pod_name
 from steps.cluster.topology import server_addresses

@@ -7,8 +7,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
+from steps.cluster.client import Kube
 from steps.cluster.version_path import Finding, Version, parse
 from steps.core.errors import StepError
 from steps.core.log import log

@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
+from steps.cluster.client import Kube
 from steps.cluster.policy.declaration import (
     DRILLS,
     ENVIRONMENT,

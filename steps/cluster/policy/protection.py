@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from steps.clients.kube import client
+from steps.cluster import client
 from steps.cluster.policy.declaration import PROTECTED
 from steps.cluster.policy.declared import read_declarations
 from steps.core.declare import outputs_folder

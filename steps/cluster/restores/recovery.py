@@ -6,7 +6,7 @@ import json
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.cluster.restores.state import SCHEMA
 
 LOCK = "tiphys.recovery"
@@ -46,19 +46,19 @@ class RecoveryState:
     disabled: list[str] = field(default_factory=list)
     refused: dict[str, str] = field(default_factory=dict)
 
-    def save(self, primary: Any) -> None:
+    def save(self, primary: Connection) -> None:
         """Write the state, creating its table if necessary."""
         query(primary, f"CREATE SCHEMA IF NOT EXISTS {SCHEMA} CHARACTER SET utf8mb4")
         query(primary, f"CREATE TABLE IF NOT EXISTS {_TABLE} (id INT PRIMARY KEY, state JSON NOT NULL)")
         query(primary, f"REPLACE INTO {_TABLE} VALUES (1, %s)", [json.dumps(asdict(self))])
 
 
-def read_recovery(connection: Any) -> RecoveryState | None:
+def read_recovery(connection: Connection) -> RecoveryState | None:
     """Return the state of a cluster's last recovery, or None if it has had none."""
     exists = "SELECT 1 FROM information_schema.tables WHERE table_schema = %s AND table_name = 'recovery'"
     rows = query(connection, exists, [SCHEMA]) and query(connection, f"SELECT state FROM {_TABLE}")
     return RecoveryState(**json.loads(rows[0][0])) if rows else None
 
 
-def has_channel(connection: Any) -> bool:
+def has_channel(connection: Connection) -> bool:
     return bool(query(connection, f"SELECT 1 FROM performance_schema.replication_connection_status {OF_CHANNEL}"))

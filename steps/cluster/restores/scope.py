@@ -5,9 +5,8 @@ from __future__ import annotations
 import itertools
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
-from typing import Any
 
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.core.errors import BadParameters
 
 MAX_NAME_LENGTH = 64
@@ -50,7 +49,7 @@ class Scope:
         return ", ".join([*sorted(self.schemas), *(f"{schema}.{table}" for schema, table in sorted(self.tables))])
 
 
-def read_existing_objects(connection: Any) -> ExistingObjects:
+def read_existing_objects(connection: Connection) -> ExistingObjects:
     """Return all schemas and their tables, except the several hundred tables that only describe the server."""
     schemas = query(connection, "SELECT schema_name FROM information_schema.schemata")
     tables = query(

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import json
 from dataclasses import dataclass, field
-from typing import Any
 
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.cluster.restores.scope import Scope
 
 SCHEMA = "tiphys"
@@ -76,7 +75,7 @@ class Restore:
     seconds: float = field(default=0.0)
 
 
-def read_restores(connection: Any) -> list[Restore]:
+def read_restores(connection: Connection) -> list[Restore]:
     """Return all restores that are recorded on the cluster, newest first."""
     table_exists = query(
         connection,

@@ -9,8 +9,9 @@ import copy
 import re
 from typing import Any
 
-from steps.clients.kube.client import CLUSTER_LABEL, Object
+from steps.clients.kube.api import Object
 from steps.clients.mysql.option_file import loose_settings, merge_settings, read, settings_of
+from steps.cluster.client import CLUSTER_LABEL
 from steps.cluster.policy.production import is_production
 from steps.cluster.spec.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest, new_cluster
 from steps.cluster.spec.source import SourceSpec, lookup, walk

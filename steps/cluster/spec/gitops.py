@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.core.log import log
 
 ARGO_CD, FLUX, HELM = "Argo CD", "Flux", "Helm"

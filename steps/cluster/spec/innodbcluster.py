@@ -7,8 +7,9 @@ import secrets
 from dataclasses import dataclass
 from typing import Any
 
-from steps.clients.kube.client import CLUSTER_LABEL, Object
+from steps.clients.kube.api import Object
 from steps.clients.mysql.option_file import canonical_text
+from steps.cluster.client import CLUSTER_LABEL
 from steps.cluster.config.settings_text import EXAMPLE, parse_settings
 from steps.core.errors import BadParameters
 from steps.core.parameters import Text

@@ -9,9 +9,10 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.mysql.option_file import settings_of
+from steps.cluster.client import Kube
 from steps.cluster.spec.source import lookup
 
 Size = dict[str, tuple[str, str]]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.spec.source import walk
 
 _REFERENCES = {

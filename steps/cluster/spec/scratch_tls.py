@@ -6,7 +6,7 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.mysql.tls import is_required
 from steps.cluster import tls
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL, drills_of
 from steps.cluster.spec.secrets import without_secrets
 from steps.core.errors import BadParameters

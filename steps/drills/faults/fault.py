@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import StepError
 from steps.drills.faults.evidence import Evidence, Proof, ServerProcess, Target

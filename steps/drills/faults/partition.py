@@ -12,11 +12,12 @@ import threading
 from collections.abc import Mapping
 from typing import Any
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, Forbidden, NotFound
 from steps.clients.kube.owner import owner_of
 from steps.clients.kube.scheduling import selector_matches
 from steps.clients.mysql.connection import SERVER_PORT
+from steps.cluster.client import Kube
 from steps.cluster.locks.cluster_lock import now
 from steps.core.errors import StepError
 from steps.core.polling import poll

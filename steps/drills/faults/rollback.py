@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.cluster.locks.record import ClusterLock
 from steps.core.log import log
 from steps.drills.faults.drain.fault import uncordon_all

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 import click
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.policy.declared import with_declared
 from steps.core.declare import option
 from steps.core.errors import BadParameters

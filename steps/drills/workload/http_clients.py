@@ -17,6 +17,7 @@ from collections.abc import Callable
 from importlib.metadata import version
 from typing import Any, NamedTuple
 
+from steps.clients.mysql.connection import Connection
 from steps.core.errors import Refused
 from steps.drills.workload.app_endpoint import AppEndpoint
 
@@ -138,7 +139,7 @@ class HttpClients(threading.Thread):
         if not task.cancelled() and (error := task.exception()) is not None:
             self.died = f"{type(error).__name__}: {error}"
 
-    async def _record_request(self, session: Any, start: float) -> None:
+    async def _record_request(self, session: Connection, start: float) -> None:
         status, error = await _get(session, self._app_endpoint.url, self._answer_seconds)
         self.requests.append(Request(start, self._clock(), status, error))
 
@@ -226,7 +227,7 @@ def _session(app_endpoint: AppEndpoint, answer_seconds: float) -> Any:
     )
 
 
-async def _get(session: Any, url: str, answer_seconds: float) -> tuple[int, str]:
+async def _get(session: Connection, url: str, answer_seconds: float) -> tuple[int, str]:
     """Send one GET request and return its status code and error description."""
     import aiohttp
 

@@ -24,9 +24,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from types import TracebackType
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, require_verified_router
 from steps.cluster import ledger as ledger_table
+from steps.cluster.client import Kube
 from steps.cluster.primary import primary_session
 from steps.core.errors import BadParameters, Refused, StepError, TimedOut
 from steps.core.log import log

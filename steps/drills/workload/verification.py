@@ -8,13 +8,12 @@ from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
-from typing import Any
 
 import mysql.connector
 
-from steps.clients.kube.client import Kube
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster import ledger as rows
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.topology import Member, Topology, read_topology
 from steps.core.errors import BadParameters, Temporary
@@ -195,7 +194,7 @@ def verify(kube: Kube, record: ClientHistory, *, keep_ledger: bool = False) -> V
 
 
 def clear_unless_diverged(
-    kube: Kube, cluster: str, credentials: Credentials, primary: Any, runs: Collection[str]
+    kube: Kube, cluster: str, credentials: Credentials, primary: Connection, runs: Collection[str]
 ) -> list[str]:
     """Remove the test rows of `runs` unless they differ between members, and return the runs that were cleared.
 

@@ -20,7 +20,7 @@ from typing import Any
 import mysql.connector
 from mysql.connector.errors import ReadTimeoutError
 
-from steps.clients.mysql.connection import Credentials, connect
+from steps.clients.mysql.connection import Connection, Credentials, connect
 from steps.drills.workload.attempts import Attempt, Outcome, outcome_of_error
 from steps.drills.workload.clock import Clock
 
@@ -100,7 +100,7 @@ class Client(threading.Thread):
         self._run_id, self._endpoint, self._clock = run, endpoint, clock
         self._interval, self._offset = interval, offset
         self._stopped = threading.Event()
-        self._connection: Any = None
+        self._connection: Connection = None
         self._server = ""
         self._under_way: tuple[int, float] | None = None
         self._late: list[Any] = []
@@ -177,7 +177,7 @@ class Client(threading.Thread):
         if self._connection is None:
             self._server = ""
 
-    def _listen(self, connection: Any, sequence: int) -> None:
+    def _listen(self, connection: Connection, sequence: int) -> None:
         """Wait for the response to a statement that timed out, and update its record if one arrives."""
         outcome, code = Outcome.ACKNOWLEDGED, 0
         try:
@@ -216,7 +216,7 @@ class Client(threading.Thread):
             self._connection = None
 
 
-def _was_closed(connection: Any) -> bool:
+def _was_closed(connection: Connection) -> bool:
     """Return whether the peer has closed an idle connection, so that the client can reconnect before it writes."""
     readable, _, _ = select.select([connection._socket.sock], [], [], 0)
     return bool(readable)

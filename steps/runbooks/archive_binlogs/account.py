@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import hmac
-from typing import Any
 
-from steps.clients.mysql.connection import Credentials, query
+from steps.clients.mysql.connection import Connection, Credentials, query
 from steps.cluster.operator.accounts import ARCHIVER
 from steps.core.log import log
 
@@ -19,7 +18,7 @@ def account_for(administrator: Credentials, cluster_uid: str) -> Credentials:
     return Credentials(USER, f"Aa1-{digest.hex()}", administrator.trust)
 
 
-def create_account(primary: Any, account: Credentials) -> None:
+def create_account(primary: Connection, account: Credentials) -> None:
     """Create the account, or reset its password and privileges."""
     user, password = account.user, account.password
     query(primary, "CREATE USER IF NOT EXISTS %s IDENTIFIED BY RANDOM PASSWORD", [user])

@@ -16,7 +16,7 @@ from steps.backups.binlogs.commits import latest_commit
 from steps.backups.binlogs.lineage import compare_backup, snapshot_deadline
 from steps.backups.binlogs.members import MemberLog
 from steps.backups.catalog.listing import Backup, finished_backups, parse_time
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket, ObjectExists
 from steps.core.log import log

@@ -13,11 +13,12 @@ import click
 from steps.backups.binlogs.lineage import HistoryForked
 from steps.backups.binlogs.members import MemberLog, read_logs
 from steps.backups.encryption import Keyring
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.cluster_set import read_cluster_set
 from steps.cluster.credentials import root_credentials
 from steps.cluster.policy.declared import may_be_on

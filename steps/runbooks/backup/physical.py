@@ -25,7 +25,7 @@ from steps.backups.physical.protocol import CloneError, Stage
 from steps.backups.physical.recorder import Recorder
 from steps.backups.physical.stored import PARAMETERS, Recording, RootAccount
 from steps.clients.kube.installation import installation_id
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.s3.bucket import Bucket, ObjectExists
 from steps.core import polling
 from steps.core.errors import Refused, StepError, Temporary
@@ -154,7 +154,7 @@ def _dial(credentials: Credentials, options: PhysicalOptions) -> Iterator[Any]:
         yield connection
 
 
-def _gtid_executed(connection: Any) -> str:
+def _gtid_executed(connection: Connection) -> str:
     return str(query(connection, "SELECT @@global.gtid_executed")[0][0]).replace("\n", "")
 
 

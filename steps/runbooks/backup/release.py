@@ -11,8 +11,8 @@ from steps.backups.physical.donor_session import (
     end_session,
     holder,
 )
-from steps.clients.kube import client
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.cluster import client
 from steps.cluster.credentials import root_credentials
 from steps.cluster.topology import server_addresses
 from steps.core.declare import parameter, step, target_options

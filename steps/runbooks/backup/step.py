@@ -27,10 +27,10 @@ from steps.backups.dumps.source_settings import read_settings
 from steps.backups.encryption import Keyring
 from steps.backups.loading.unfinished import refuse_unfinished_restore
 from steps.backups.physical.monitor import DdlDelayed, DonorNeeded
-from steps.clients.kube import client
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.name_pattern import PATTERNS, split_patterns
 from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
 from steps.cluster.credentials import root_credentials
 from steps.cluster.divergence import compare_members
 from steps.cluster.operator.accounts import names_in_secrets

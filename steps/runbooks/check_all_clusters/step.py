@@ -7,8 +7,8 @@ import time
 
 from steps.backups.status.backups import BackupStatus, backup_status, read_backups
 from steps.backups.status.max_age import read_backup_limit
-from steps.clients.kube import client
 from steps.clients.kube.pods import name_of
+from steps.cluster import client
 from steps.cluster.health.declared import judge_missing
 from steps.cluster.health.finding import CRITICAL
 from steps.cluster.policy.declared import read_declarations

@@ -5,8 +5,8 @@ from __future__ import annotations
 import click
 
 from steps.backups.status.backups import read_backups
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.health.declared import suggest_protection
 from steps.cluster.health.finding import CRITICAL, WARNING
 from steps.cluster.policy.declared import with_declared

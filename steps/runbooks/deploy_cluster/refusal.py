@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
+from steps.cluster.client import Kube
 from steps.cluster.waiting import ClusterRejected
 from steps.core.errors import StepError
 from steps.core.polling import poll

@@ -8,11 +8,10 @@ from dataclasses import dataclass
 import click
 
 from steps.backups.loading.stored_request import mark_new_cluster
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
 from steps.clients.kube.errors import Conflict
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials
-from steps.cluster import tls
+from steps.cluster import client, tls
+from steps.cluster.client import Kube
 from steps.cluster.cluster_set import cluster_set_of
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.accounts import revoke_foreign_access

@@ -11,11 +11,12 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import has_not_started
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.core.declare import option, parameter, step
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log

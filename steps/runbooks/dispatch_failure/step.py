@@ -7,9 +7,10 @@ from datetime import UTC, datetime, timedelta
 
 import click
 
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.policy.declared import may_be_on
 from steps.core.declare import option, parameter, step
 from steps.core.log import log

@@ -62,7 +62,7 @@ def drill_measure(
     The step succeeds even if the fault did not take effect or the drill was aborted. The measurement records this for
     the report.
     """
-    from steps.clients.kube.client import connect
+    from steps.cluster.client import connect
     from steps.drills.guards import read_facts
     from steps.drills.run import Drill
     from steps.drills.workload.app_endpoint import find_app_endpoint

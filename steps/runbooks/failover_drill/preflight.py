@@ -44,7 +44,7 @@ def drill_preflight(
 ) -> DrillPreflightOutputs:
     """Check that a drill is allowed and safe, and show its plan. A dry run ends after this step."""
     from steps.backups.status.backups import backup_status, judge_backups, read_backups
-    from steps.clients.kube.client import connect
+    from steps.cluster.client import connect
     from steps.cluster.policy.declared import with_declared
     from steps.drills.guards import describe_plan, read_facts, require_safe
     from steps.drills.target import choose_target, require_preconditions

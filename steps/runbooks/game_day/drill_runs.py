@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.workflows import instance_labels, is_over, phase_of
+from steps.cluster.client import Kube
 from steps.core.errors import Refused
 from steps.core.log import log
 from steps.drills.stop_drills import LABEL, OWNER_UID

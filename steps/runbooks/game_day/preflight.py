@@ -28,7 +28,7 @@ def game_day_preflight(
     namespace: str, cluster: str, workflow: str, drills: str, allow_outage: bool, dry_run: bool
 ) -> GameDayPreflightOutputs:
     """Check the list of drills and the cluster, and show the plan. A dry run ends after this step."""
-    from steps.clients.kube.client import connect
+    from steps.cluster.client import connect
     from steps.cluster.policy.declared import read_declarations
     from steps.cluster.policy.production import is_production
     from steps.core.report.verdict import count

@@ -97,8 +97,8 @@ def game_day_late_report(
     regression_floor_seconds: float,
 ) -> GameDayLateReportOutputs:
     """Write the report of a game day that started but was stopped before its report step."""
-    from steps.clients.kube.client import connect
     from steps.clients.s3.bucket import Bucket
+    from steps.cluster.client import connect
     from steps.drills.report.late_step import read_verdict
     from steps.runbooks.game_day import state
     from steps.runbooks.game_day.result import GameDayOptions

@@ -23,8 +23,9 @@ from steps.runbooks.game_day import options
 from steps.runbooks.game_day.steady_state import ClusterStatus, check_steady_state, wait_until_steady
 
 if TYPE_CHECKING:
-    from steps.clients.kube.client import Kube, Object
+    from steps.clients.kube.api import Object
     from steps.clients.s3.bucket import Bucket
+    from steps.cluster.client import Kube
     from steps.runbooks.game_day.state import DrillRun, State
 
 PAUSE_SECONDS = 1.0
@@ -76,8 +77,8 @@ def game_day_run(
 
     The step succeeds even if drills fail or the game day is stopped. The report shows the outcome.
     """
-    from steps.clients.kube.client import connect
     from steps.clients.s3.bucket import Bucket
+    from steps.cluster.client import connect
     from steps.core.termination import stop_on_sigterm
     from steps.runbooks.game_day import plan, state
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL
 from steps.cluster.health.read_facts import read_facts
 from steps.cluster.locks import cluster_lock

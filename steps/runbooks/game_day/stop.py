@@ -12,7 +12,7 @@ from steps.core.parameters import NAMESPACE_NAME
 from steps.runbooks.game_day import options
 
 if TYPE_CHECKING:
-    from steps.clients.kube.client import Kube
+    from steps.cluster.client import Kube
     from steps.runbooks.game_day.state import State
 
 LIMIT_SECONDS = 300.0
@@ -28,7 +28,7 @@ class GameDayStopOutputs:
 @options.workflow
 def game_day_stop(namespace: str, workflow: str) -> GameDayStopOutputs:
     """Stop a game day's running drills, and wait until each has rolled back its changes."""
-    from steps.clients.kube.client import connect
+    from steps.cluster.client import connect
     from steps.drills import stop_drills
 
     running = stop_drills.stop_all(connect(namespace), workflow, LIMIT_SECONDS)

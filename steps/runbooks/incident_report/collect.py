@@ -6,11 +6,12 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from functools import partial
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.tls import SETTING
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator import log as operator_log
 from steps.cluster.spec.references import references

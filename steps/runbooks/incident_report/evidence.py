@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.cluster.spec.source import lookup
 from steps.cluster.topology import Topology, View, locate_members, majority_topology, server_addresses

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import OVER, nodes_of, phase_of
 from steps.cluster.locks.record import read_annotation

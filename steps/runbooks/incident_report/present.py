@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from steps.clients.kube.client import Kube
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.cluster.health import servers
 from steps.cluster.health.finding import CRITICAL, UNKNOWN, WARNING, Finding, health, unknown
 from steps.cluster.health.read_facts import read_facts_of_snapshot

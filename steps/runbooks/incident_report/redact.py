@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from typing import Any
 from urllib.parse import quote
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.cluster.spec.secrets import without_secrets
 from steps.cluster.spec.source import walk
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import click
 
-from steps.clients.kube import client
+from steps.cluster import client
 from steps.cluster.health.finding import unknown
 from steps.cluster.spec.source import lookup
 from steps.cluster.waiting import FAILOVER_SECONDS

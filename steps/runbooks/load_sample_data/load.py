@@ -14,10 +14,9 @@ from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from dataclasses import asdict, dataclass
 from queue import Empty, SimpleQueue
 from threading import Lock
-from typing import Any
 
 from steps.backups.dumps.server_schema import read_libraries
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, quoted, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, quoted, session
 from steps.cluster.restores.scope import displaced_schema_name
 from steps.core.errors import Refused
 from steps.core.log import Progress, log
@@ -83,7 +82,7 @@ class SchemaContent:
         return self.tables - {*TABLES, PROGRESS_TABLE} if self.asked else self.tables
 
 
-def inspect_schema(connection: Any, schema: str) -> SchemaContent:
+def inspect_schema(connection: Connection, schema: str) -> SchemaContent:
     """Read a schema's objects and load progress."""
     if not query(connection, "SELECT 1 FROM information_schema.schemata WHERE schema_name=%s", [schema]):
         return SchemaContent(False)
@@ -124,7 +123,7 @@ def choose_action(found: SchemaContent, schema: str, wanted: DataSet, replace: b
     return "make"
 
 
-def move_aside(connection: Any, schema: str, found: SchemaContent, replace: bool) -> str:
+def move_aside(connection: Connection, schema: str, found: SchemaContent, replace: bool) -> str:
     """Move the tables that hold a user's data to a new schema, in one statement. Return its name, or "" if none do.
 
     The sample tables are moved too if they have more rows than were loaded, or if a foreign key links them to a user's
@@ -161,7 +160,7 @@ def move_aside(connection: Any, schema: str, found: SchemaContent, replace: bool
     return aside
 
 
-def create_schema(connection: Any, schema: str, wanted: DataSet) -> None:
+def create_schema(connection: Connection, schema: str, wanted: DataSet) -> None:
     """Drop the schema, recreate it with empty tables, and record the data set's parameters in the progress table."""
     name = quoted(schema)
     query(connection, f"DROP SCHEMA IF EXISTS {name}")
@@ -221,13 +220,13 @@ def _take_blocks(queue: SimpleQueue[Block], failed: list[bool]) -> Iterator[Bloc
             return
 
 
-def _skip_checks(connection: Any, schema: str) -> None:
+def _skip_checks(connection: Connection, schema: str) -> None:
     """Set the default schema, and disable foreign key and uniqueness checks, which the generated rows do not need."""
     query(connection, f"USE {quoted(schema)}")
     query(connection, "SET SESSION foreign_key_checks=0, unique_checks=0, innodb_lock_wait_timeout=60")
 
 
-def write_block(connection: Any, seed: int, block: Block) -> None:
+def write_block(connection: Connection, seed: int, block: Block) -> None:
     """Insert a block of sample rows and record it in the progress table, in one transaction."""
     rows = make_rows(seed, block)
     query(connection, "START TRANSACTION")
@@ -247,6 +246,6 @@ def batches(rows: list[str], limit: int = STATEMENT_BYTES) -> Iterator[str]:
         yield ",".join(rows[start : start + batch_size])
 
 
-def count_rows(connection: Any, schema: str) -> int:
+def count_rows(connection: Connection, schema: str) -> int:
     counts = " + ".join(f"(SELECT COUNT(*) FROM {quoted(schema)}.{table})" for table in TABLES)
     return int(query(connection, f"SELECT {counts}")[0][0])

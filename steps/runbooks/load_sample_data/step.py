@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 import click
 
-from steps.clients.kube import client
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.cluster import client
 from steps.cluster.cluster_set import require_writable
 from steps.cluster.credentials import root_credentials
 from steps.cluster.replication_wait import wait_until_applied

@@ -76,7 +76,7 @@ def drain_measure(
     The step succeeds even if the node could not be drained or the drill was aborted. The measurement records this for
     the report.
     """
-    from steps.clients.kube.client import connect
+    from steps.cluster.client import connect
     from steps.drills.faults.drain.fault import DrainNode
     from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
     from steps.drills.faults.drain.spread import separate_members

@@ -53,7 +53,7 @@ def drain_preflight(
 ) -> DrainPreflightOutputs:
     """Check that a node may be drained, and list the pods to evict. A dry run ends after this step."""
     from steps.backups.status.backups import backup_status, judge_backups, read_backups
-    from steps.clients.kube.client import connect
+    from steps.cluster.client import connect
     from steps.cluster.policy.declared import with_declared
     from steps.drills.faults.drain.fault import DrainNode
     from steps.drills.faults.drain.inventory import DrainOptions, inspect_node

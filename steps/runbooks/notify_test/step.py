@@ -20,7 +20,7 @@ class NotifyTestOutputs:
 @option("--workflow", required=True, type=OBJECT_NAME, help="Name of this run, which the message links to.")
 def notify_test(namespace: str, workflow: str) -> NotifyTestOutputs:
     """Send a test message to every destination, and request the heartbeat URL. Fail if any of these requests fails."""
-    from steps.clients.kube.client import connect
+    from steps.cluster.client import connect
     from steps.runs.notify import delivery, senders, state
     from steps.runs.notify.message import INFORMATION
     from steps.runs.notify.network import applied

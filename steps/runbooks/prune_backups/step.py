@@ -135,7 +135,7 @@ def prune_backups(
     verification, and any that is being read. Omitted rules come from the cluster's annotation tiphys.dev/prune-backups,
     or from its last value if it has disappeared. Data of other installations is kept unless it is adopted.
     """
-    from steps.clients.kube import client
+    from steps.cluster import client
     from steps.cluster.policy.declared import with_declared
 
     owners = _parse_owners(adopt)

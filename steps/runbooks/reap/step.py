@@ -8,9 +8,10 @@ from __future__ import annotations
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from steps.clients.kube.workflows import OVER, phase_of
+from steps.clients.mysql.connection import Connection
 from steps.cluster.locks.cluster_lock import is_stale
 from steps.core import polling
 from steps.core.declare import option, parameter, step
@@ -22,8 +23,9 @@ from steps.core.runbook import Declaration, lock_owner
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
 
-    from steps.clients.kube.client import Kube, Object
+    from steps.clients.kube.api import Object
     from steps.clients.kube.cordon import Cordon
+    from steps.cluster.client import Kube
     from steps.cluster.locks.cluster_lock import ClusterLock
 
 SCRATCH_TIMEOUT = 60.0
@@ -57,7 +59,7 @@ def reap(namespace: str) -> ReapOutputs:
     if the requested run exists after all, and counts and logs the rest. In parallel, it sends any notifications that
     runs did not send themselves.
     """
-    from steps.clients.kube.client import connect
+    from steps.cluster.client import connect
     from steps.runs.notify.sweep import sweeping
 
     kube = connect(namespace)
@@ -289,7 +291,7 @@ def clear_ledger(kube: Kube, cluster: Object, seconds: float) -> int:
     from steps.cluster.work_tables import remove_leftovers
     from steps.runs.rollback import step as undo
 
-    def runs_with_rows(connection: Any) -> list[str] | None:
+    def runs_with_rows(connection: Connection) -> list[str] | None:
         remove_leftovers(connection)
         return ledger_table.runs(connection) if ledger_table.exists(connection) else None
 

@@ -8,11 +8,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.held_gtids import held_gtids
 from steps.cluster.changes.rejoin import why_not_rejoined
 from steps.cluster.changes.restart_plan import Method, ServerInstance
+from steps.cluster.client import Kube
 from steps.cluster.config import partial_revokes
 from steps.cluster.divergence import ADVICE, MemberComparison, compare_members
 from steps.cluster.operator.old_volumes import claim_of

@@ -7,10 +7,10 @@ from dataclasses import dataclass, replace
 
 import click
 
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.hold import HeldLock, hold_lock
 from steps.cluster.locks.record import SUSPENDED

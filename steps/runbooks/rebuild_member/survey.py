@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import held_gtids
+from steps.cluster.client import Kube
 from steps.cluster.divergence import MemberComparison, compare_members
 from steps.cluster.health.read_facts import beyond_primary
 from steps.cluster.locks.hold import lock_refusals

@@ -9,9 +9,10 @@ from __future__ import annotations
 import signal
 from contextlib import suppress
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.pods import is_terminating, name_of
+from steps.cluster.client import Kube
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.operator.old_volumes import claim_of
 from steps.core.log import log

@@ -14,10 +14,10 @@ from steps.backups.loading.primary import wait_for_primary
 from steps.backups.loading.rows import Target
 from steps.backups.scratch import cluster as scratch_cluster
 from steps.backups.swap.replace import Hooks, discard
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import query, quoted
 from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.record import ClusterLock

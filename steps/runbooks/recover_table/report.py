@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Any
 
 from steps.backups.dumps.metadata import RestorePlan, TablePlan
 from steps.backups.swap import children as swap_children
@@ -11,7 +10,7 @@ from steps.backups.swap import old_rows
 from steps.backups.swap.constraints import planned_constraints
 from steps.backups.swap.displaced_tables import read_displaced
 from steps.backups.swap.staging import Name, live_name, qualified
-from steps.clients.mysql.connection import query, quoted, refuses_statement
+from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import read_restores
 from steps.core.report.text import counted, join_names
@@ -54,7 +53,7 @@ def describe_deferred_plan(request: Request, transactions: int, replace: bool) -
     return "\n  ".join(lines)
 
 
-def describe_side_schemas(connection: Any, request: Request, plan: RestorePlan) -> str:
+def describe_side_schemas(connection: Connection, request: Request, plan: RestorePlan) -> str:
     """Summarize a recovery that put the tables into new schemas instead of replacing the live tables.
 
     The summary includes the SQL to compare, merge and drop the recovered tables.
@@ -80,7 +79,7 @@ def describe_side_schemas(connection: Any, request: Request, plan: RestorePlan) 
     return "\n  ".join(lines)
 
 
-def describe_swap(connection: Any, request: Request, plan: RestorePlan, workflow: str) -> tuple[str, list[str]]:
+def describe_swap(connection: Connection, request: Request, plan: RestorePlan, workflow: str) -> tuple[str, list[str]]:
     """Compare the old and recovered tables, and check foreign keys. Return the summary and a list of violations."""
     state = next(item for item in read_restores(connection) if item.workflow == request.label(workflow))
     aside = read_displaced(connection, state)
@@ -106,7 +105,7 @@ def describe_swap(connection: Any, request: Request, plan: RestorePlan, workflow
     return "\n  ".join(lines), violated
 
 
-def _differences(connection: Any, old: Name, table: TablePlan) -> list[str]:
+def _differences(connection: Connection, old: Name, table: TablePlan) -> list[str]:
     import mysql.connector
 
     new, title = live_name(table), f"old table {'.'.join(old)}"

@@ -32,10 +32,10 @@ from steps.backups.scratch.load import provide_server
 from steps.backups.scratch.records import VerificationRequest, now
 from steps.backups.scratch.recovery import ScratchRecovery
 from steps.backups.swap.catalog import Attached, read_catalog
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.name_pattern import PATTERNS, split_patterns
 from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.hold import hold_lock, lock_refusals
 from steps.cluster.options import dry_run as dry_run_option

@@ -9,8 +9,8 @@ from steps.backups.loading.stored_request import ANNOTATION
 from steps.backups.loading.unfinished import CLONED_ANNOTATION, FINISHED_ANNOTATION, read_unfinished
 from steps.backups.recovery.temporary_settings import put_back
 from steps.backups.swap.replace import discard
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import query
+from steps.cluster.client import Kube
 from steps.cluster.restores import recovery as recovery_state
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import ENDED_PHASES, LOCK, REPLACE_PHASES, ROLLED_BACK, SCHEMA, read_restores

@@ -10,7 +10,7 @@ import base64
 import re
 from typing import Any
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.spec.references import exists
 from steps.cluster.spec.source import lookup

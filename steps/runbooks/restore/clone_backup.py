@@ -25,13 +25,12 @@ from steps.backups.physical.seeding.seed import seed
 from steps.backups.recovery import run as recovery
 from steps.backups.recovery import temporary_settings
 from steps.backups.recovery.replay_settings import source_values
-from steps.clients.kube import client
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.option_file import same_value, settings_of
 from steps.clients.mysql.prepared_xa import announce_prepared
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import tls
+from steps.cluster import client, tls
 from steps.cluster.restores.recovery import RecoveryState, read_recovery
 from steps.cluster.spec.copy import separate_keyring
 from steps.cluster.spec.innodbcluster import (

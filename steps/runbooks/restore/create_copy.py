@@ -9,9 +9,10 @@ import click
 
 from steps.backups.like import LIKE_ANNOTATION, SERVERS_ANNOTATION, earlier_copy, like, read_source, sized_like
 from steps.backups.loading.stored_request import mark_new_cluster
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.operator.old_volumes import describe_old_data, leftover_claims
 from steps.cluster.spec.copy import copy_of, differences
 from steps.cluster.spec.innodbcluster import (

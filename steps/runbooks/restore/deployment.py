@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.like import earlier_copy, sized_like
 from steps.backups.loading.settings_plan import new_cluster_settings, settings_to_deploy
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.mysql.option_file import settings_of
 from steps.cluster.policy.production import is_production
 from steps.cluster.spec.copy import lacking, spec_for

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from steps.backups.dumps.metadata import NEVER_RESTORED, RestorePlan
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.load import check_empty, check_server, check_tables
@@ -17,6 +15,7 @@ from steps.backups.swap.displaced_tables import is_replaced, plan_moves, stored_
 from steps.backups.swap.rename import Swap
 from steps.backups.swap.staging import qualified
 from steps.backups.swap.triggers import read_triggers
+from steps.clients.mysql.connection import Connection
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import REPLACE_PHASES, Restore, read_restores
 from steps.core.log import log
@@ -70,7 +69,7 @@ def describe_restore(
     )
 
 
-def _live_objects(connection: Any, plan: RestorePlan) -> tuple[Objects, Objects]:
+def _live_objects(connection: Connection, plan: RestorePlan) -> tuple[Objects, Objects]:
     """Return the objects in the plan's schemas that the restore replaces or removes, and those that it keeps."""
     if not plan.schemas:
         return set(), set()

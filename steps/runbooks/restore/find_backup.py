@@ -21,10 +21,9 @@ from steps.backups.recovery.conflicts import foresee
 from steps.backups.recovery.run import begun_backup
 from steps.backups.recovery.stranded_servers import wait_for_servers
 from steps.backups.recovery.target import find_plan, parse_target, recovery_options
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import options
+from steps.cluster import client, options
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.spec.copy import lacking, spec_for
 from steps.cluster.spec.innodbcluster import (

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from steps.backups.binlogs.replay.plan import RecoveryPlan
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import query
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.primary import primary_session
 from steps.core.errors import StepError

@@ -15,9 +15,10 @@ from steps.backups.dumps.source import S3Source
 from steps.backups.loading.rows import Target
 from steps.backups.loading.stored_request import ANNOTATION, CHOSEN, Parameters, decode
 from steps.backups.loading.unfinished import UnfinishedRestore, continued_backup, read_unfinished
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.restores.scope import parse_tables
 from steps.cluster.spec.source import lookup

@@ -27,10 +27,9 @@ from steps.backups.physical.seeding.choice import FINISHED_ANNOTATION, check_sam
 from steps.backups.recovery.run import begun_backup, check_recovery, recover
 from steps.backups.recovery.stranded_servers import clean_up_servers
 from steps.backups.recovery.target import find_plan, parse_target, recovery_options
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import options
+from steps.cluster import client, options
+from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST
 from steps.cluster.spec.source import lookup
 from steps.core.declare import option, step, target_options

@@ -10,12 +10,13 @@ from datetime import UTC, datetime, timedelta
 
 import click
 
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Credentials
+from steps.cluster import client
 from steps.cluster.changes.election import election_weights
 from steps.cluster.changes.restart import RestartEvent, identities, reasons_not_to_restart, restart
 from steps.cluster.changes.restart_plan import Method, Plan, RestartOptions, ceil_to_second, plan, server_instance
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.hold import hold_lock, interrupted_run, lock_refusals
 from steps.cluster.options import allow_restart_outage

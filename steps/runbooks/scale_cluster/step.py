@@ -11,13 +11,13 @@ from typing import Any
 
 import click
 
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import Credentials
+from steps.cluster import client
 from steps.cluster.changes.election import applier_queues, election_weights
 from steps.cluster.changes.set_primary import move_primary
+from steps.cluster.client import Kube
 from steps.cluster.config import partial_revokes
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock

@@ -10,10 +10,11 @@ import click
 
 from steps.backups.catalog.listing import parse_time
 from steps.backups.status.binlogs import BinlogStatus
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import instance_labels
+from steps.cluster.client import Kube
 from steps.cluster.waiting import is_being_created
 from steps.core.errors import BadParameters
 from steps.core.log import log

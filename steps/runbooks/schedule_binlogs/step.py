@@ -9,9 +9,9 @@ from datetime import UTC, datetime
 
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.status.binlogs import BinlogStatus, read_binlog_status
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
 from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError

@@ -9,7 +9,7 @@ from typing import Any
 
 import mysql.connector
 
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.runbooks.set_config.settings import Setting
@@ -44,7 +44,7 @@ class SavedVariable:
     dynamic: bool = True
 
 
-def read_variables(connection: Any, dynamic: Mapping[str, bool]) -> list[SavedVariable]:
+def read_variables(connection: Connection, dynamic: Mapping[str, bool]) -> list[SavedVariable]:
     """Read the state of variables on one member. `dynamic` maps each name to whether it can be set at run time."""
     variables = []
     for name, is_dynamic in dynamic.items():
@@ -113,7 +113,7 @@ def _rejected_by(pod: str) -> Iterator[None]:
         raise SettingRejected(pod, str(getattr(error, "msg", "") or error)) from error
 
 
-def _set_variable(connection: Any, scope: str, setting: Setting) -> None:
+def _set_variable(connection: Connection, scope: str, setting: Setting) -> None:
     if setting.is_default:
         name = quoted(setting.name)
         query(connection, f"SET GLOBAL {name} = DEFAULT" if scope == "GLOBAL" else f"RESET PERSIST IF EXISTS {name}")
@@ -145,7 +145,7 @@ def restore_through_open_connections(members: Mapping[str, Any], before: Mapping
             log("settings-restore-failed", pod=pod, error=str(error))
 
 
-def restore_variables(connection: Any, saved: Sequence[SavedVariable]) -> None:
+def restore_variables(connection: Connection, saved: Sequence[SavedVariable]) -> None:
     """Restore one member's values, including those in mysqld-auto.cnf. The call is idempotent.
 
     A static value takes effect at the next restart.
@@ -165,7 +165,7 @@ def restore_variables(connection: Any, saved: Sequence[SavedVariable]) -> None:
             query(connection, f"SET PERSIST_ONLY {quoted(variable.name)} = %s", [value])
 
 
-def _set(connection: Any, scope: str, variable: SavedVariable) -> None:
+def _set(connection: Connection, scope: str, variable: SavedVariable) -> None:
     sql = f"SET {scope} {quoted(variable.name)} = "
     try:
         query(connection, f"{sql}%s", [typed(connection, variable.name, variable.value)])
@@ -187,7 +187,7 @@ def differences(before: Sequence[SavedVariable], after: Sequence[SavedVariable])
     return lines
 
 
-def now(connection: Any, name: str) -> str:
+def now(connection: Connection, name: str) -> str:
     """Return the global value of a variable. Raise StepError if the server has no such variable."""
     rows = query(connection, VALUE_SQL, [name])
     if not rows:

@@ -6,7 +6,7 @@ import math
 import re
 from collections.abc import Callable, Collection, Mapping
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.changes.restart import MemberNotRejoined, RestartEvent, restart
@@ -19,6 +19,7 @@ from steps.cluster.changes.restart_plan import (
     crash_count,
     server_instance,
 )
+from steps.cluster.client import Kube
 from steps.cluster.locks.hold import expiry_time
 from steps.cluster.waiting import ClusterSnapshot, wait_until
 from steps.core.errors import StepError, VerdictAborted

@@ -11,12 +11,13 @@ from typing import Any
 import click
 
 from steps.backups.dumps.source_settings import TRANSACTION_LIMIT
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube, Object
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.kube.api import Object
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.option_file import settings_of
+from steps.cluster import client
 from steps.cluster.changes.restart import reasons_not_to_restart
 from steps.cluster.changes.restart_plan import Method, server_instance, too_few_servers
+from steps.cluster.client import Kube
 from steps.cluster.config import stored as cluster_config
 from steps.cluster.credentials import root_credentials
 from steps.cluster.health.read_servers import read_server
@@ -259,7 +260,7 @@ def _read_back(kube: Kube, cluster: str, credentials: Credentials, plan: Plan, p
         _compare(connection, pod, plan)
 
 
-def _compare(connection: Any, pod: str, plan: Plan) -> None:
+def _compare(connection: Connection, pod: str, plan: Plan) -> None:
     server = read_server(connection, pod)
     state = MemberSettings(
         pod=pod, settings=server.settings, persisted=server.persisted, sources=sources_of(connection, plan.requested)

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.option_file import settings_of
 from steps.cluster.changes.restart_plan import SERVER_CONTAINER
+from steps.cluster.client import Kube
 from steps.cluster.config import stored as cluster_config
 from steps.cluster.health.config_drift import judge_members_settings
 from steps.cluster.health.finding import OK

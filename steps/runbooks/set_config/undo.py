@@ -8,11 +8,11 @@ from typing import Any
 
 import mysql.connector
 
-from steps.clients.kube.client import Kube
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, session
 from steps.clients.mysql.option_file import same_value, settings_of
 from steps.cluster.changes.down_members import suspend_rollback, wait_for_members
 from steps.cluster.changes.restart_plan import START_SECONDS, server_instance
+from steps.cluster.client import Kube
 from steps.cluster.config import stored as cluster_config
 from steps.cluster.config.stored import StoredConfig
 from steps.cluster.credentials import root_credentials
@@ -176,7 +176,7 @@ def _differing_pods(kube: Kube, cluster: str, user: Credentials, before: SavedCo
     A variable is restored if it matches either its previous runtime value or its previously configured value.
     """
 
-    def differs(connection: Any, saved: tuple[SavedVariable, ...]) -> bool:
+    def differs(connection: Connection, saved: tuple[SavedVariable, ...]) -> bool:
         static = [variable for variable in saved if not variable.dynamic]
         return any(
             not _accepted(original, current, before.files)
@@ -198,7 +198,7 @@ def _accepted(saved: SavedVariable, current: SavedVariable, files: StoredConfig)
 def _remaining_differences(kube: Kube, cluster: str, user: Credentials, before: SavedConfig) -> list[str]:
     """Describe everything that still differs from the saved state."""
 
-    def compare(connection: Any, saved: tuple[SavedVariable, ...]) -> list[str]:
+    def compare(connection: Connection, saved: tuple[SavedVariable, ...]) -> list[str]:
         after = [
             replace(current, value=original.value)
             if not original.dynamic and _accepted(original, current, before.files)
@@ -217,7 +217,7 @@ def _remaining_differences(kube: Kube, cluster: str, user: Credentials, before: 
     )
 
 
-def _now(connection: Any, saved: Sequence[SavedVariable]) -> list[SavedVariable]:
+def _now(connection: Connection, saved: Sequence[SavedVariable]) -> list[SavedVariable]:
     return read_variables(connection, {variable.name: variable.dynamic for variable in saved})
 
 

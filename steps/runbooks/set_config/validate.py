@@ -13,11 +13,10 @@ from __future__ import annotations
 import difflib
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 import mysql.connector
 
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.option_file import rounded
 from steps.runbooks.set_config.settings import Setting
 
@@ -89,7 +88,7 @@ class Kind:
     high: str = ""
 
 
-def check(connection: Any, settings: Sequence[Setting]) -> list[Answer]:
+def check(connection: Connection, settings: Sequence[Setting]) -> list[Answer]:
     """Validate each setting on a server without changing its global values.
 
     A dynamic variable that has no numeric range, such as one that takes a name or a list of keywords, is tested by
@@ -101,13 +100,13 @@ def check(connection: Any, settings: Sequence[Setting]) -> list[Answer]:
     return [_check(connection, setting) for setting in settings]
 
 
-def sources_of(connection: Any, settings: Sequence[Setting]) -> dict[str, str]:
+def sources_of(connection: Connection, settings: Sequence[Setting]) -> dict[str, str]:
     """Return the ``variable_source`` of each variable that `settings` sets to DEFAULT."""
     names = [setting.name for setting in settings if setting.is_default]
     return {name: str(rows[0][0]) for name in names if (rows := query(connection, SOURCE_SQL, [name]))}
 
 
-def _check(connection: Any, setting: Setting) -> Answer:
+def _check(connection: Connection, setting: Setting) -> Answer:
     rows = query(connection, VALUE_SQL, [setting.name])
     if not rows:
         return Answer(
@@ -133,7 +132,7 @@ def _check(connection: Any, setting: Setting) -> Answer:
     )
 
 
-def _refusal(connection: Any, setting: Setting) -> mysql.connector.Error | None:
+def _refusal(connection: Connection, setting: Setting) -> mysql.connector.Error | None:
     """Return the error that the server gives for setting a variable globally, or None. Nothing is changed.
 
     The test assigns DEFAULT if the setting requests it, and otherwise the variable's current value.
@@ -146,7 +145,7 @@ def _refusal(connection: Any, setting: Setting) -> mysql.connector.Error | None:
     return None
 
 
-def _not_in_a_session(connection: Any, setting: Setting) -> str:
+def _not_in_a_session(connection: Connection, setting: Setting) -> str:
     """Try a value in this session, and return the reason if the server rejects it.
 
     The session's value is reset to the global value afterwards, so do not use the session for other work.
@@ -161,7 +160,7 @@ def _not_in_a_session(connection: Any, setting: Setting) -> str:
     return ""
 
 
-def _too_few(connection: Any, setting: Setting, now: str) -> str:
+def _too_few(connection: Connection, setting: Setting, now: str) -> str:
     """Return a refusal if a new limit is too low for the current usage, because it would lock clients out."""
     if setting.name not in USED or not isinstance(setting.value, int) or not now.isdigit():
         return ""
@@ -178,13 +177,13 @@ def _too_few(connection: Any, setting: Setting, now: str) -> str:
     )
 
 
-def _suggestion(connection: Any, name: str) -> str:
+def _suggestion(connection: Connection, name: str) -> str:
     names = [str(row[0]) for row in query(connection, NAMES_SQL)]
     similar = difflib.get_close_matches(name, names, n=1, cutoff=0.8)
     return f" (did you mean {similar[0]}?)" if similar else ""
 
 
-def _out_of_range(connection: Any, setting: Setting, now: str) -> str:
+def _out_of_range(connection: Connection, setting: Setting, now: str) -> str:
     value_range = kind_of(connection, setting.name)
     kind, low, high = value_range.type, value_range.low, value_range.high
     if setting.is_bare and kind != "Boolean" and now.upper() not in ("ON", "OFF"):
@@ -215,7 +214,7 @@ def _out_of_range(connection: Any, setting: Setting, now: str) -> str:
     )
 
 
-def kind_of(connection: Any, name: str) -> Kind:
+def kind_of(connection: Connection, name: str) -> Kind:
     try:
         rows = query(connection, KIND_SQL, [name])
     except mysql.connector.Error as error:
@@ -225,7 +224,7 @@ def kind_of(connection: Any, name: str) -> Kind:
     return Kind(*(str(value or "") for value in rows[0])) if rows else Kind()
 
 
-def _older_kind(connection: Any, name: str) -> Kind:
+def _older_kind(connection: Connection, name: str) -> Kind:
     """Infer a variable's type on MySQL 8. A boolean is a number in SELECT but ON or OFF in performance_schema."""
     value = query(connection, f"SELECT @@GLOBAL.{quoted(name)}")[0][0]
     if isinstance(value, int | float):
@@ -238,7 +237,7 @@ def _older_kind(connection: Any, name: str) -> Kind:
     return Kind("Enumeration" if value and not str(value).isdigit() else "String")
 
 
-def typed(connection: Any, name: str, value: int | float | str) -> int | float | str:
+def typed(connection: Connection, name: str, value: int | float | str) -> int | float | str:
     """Convert a value to the type that SET expects. For example, `SET x = '300'` is an error for an integer."""
     kind = kind_of(connection, name).type
     if kind == "Integer":

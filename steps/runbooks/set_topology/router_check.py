@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from steps.clients.kube.client import Kube
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials, query, session
+from steps.cluster.client import Kube
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import StepError, TimedOut
 from steps.core.log import log

@@ -8,10 +8,10 @@ from dataclasses import dataclass, replace
 
 import click
 
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.clients.mysql.connection import Credentials
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.group_mode.plan import ACCEPTABLE, Finding, GroupInventory, Mode, findings, numbering, unaccepted
 from steps.cluster.group_mode.survey import inspect_group

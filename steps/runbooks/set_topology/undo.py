@@ -14,7 +14,7 @@ from steps.core.log import log
 @workflow_option
 def topology_undo(namespace: str, cluster: str, workflow: str) -> None:
     """Restore single-primary mode if this workflow's mode switch was time-limited or was interrupted."""
-    from steps.clients.kube.client import connect
+    from steps.cluster.client import connect
 
     kube = connect(namespace)
     resource = kube.find("innodbclusters", cluster)

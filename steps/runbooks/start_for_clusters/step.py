@@ -18,8 +18,9 @@ from itertools import product
 import click
 
 from steps.backups.catalog.listing import FAIL, PASS, Backup, Catalog, read_catalog
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, GAME_DAY_LABEL
 from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError, Temporary
@@ -78,7 +79,7 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
 
     Labels and annotations can also be declared in the ConfigMap tiphys-clusters.
     """
-    from steps.clients.kube import client
+    from steps.cluster import client
 
     kube = client.connect(namespace)
     label = OPT_IN[template]

@@ -9,13 +9,14 @@ from typing import TYPE_CHECKING
 
 import click
 
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.pods import is_ready, name_of, why_not_ready
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials
+from steps.cluster import client
 from steps.cluster.changes.election import applier_queues, election_weights
 from steps.cluster.changes.set_primary import move_primary, require_settled
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.health.read_facts import read_route
 from steps.cluster.locks import cluster_lock

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from steps.clients.kube.client import Kube
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.primary import primary_session
 from steps.core.errors import StepError, Temporary

@@ -19,7 +19,7 @@ BATCH_ROWS, ROWS_PER_SECOND = 5000, 50_000
 
 
 @dataclass(frozen=True)
-class Cluster:
+class LiveCluster:
     """The live cluster. `primary()` returns the primary's address, and `archives()` returns the binlog archives."""
 
     name: str

@@ -22,7 +22,7 @@ from steps.runbooks.undo_transaction.batches import Applier, Stopped, logged_byt
 from steps.runbooks.undo_transaction.checks import Checks, Related
 from steps.runbooks.undo_transaction.images import EventWriter
 from steps.runbooks.undo_transaction.ordering import order
-from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, Cluster, Request
+from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, LiveCluster, Request
 from steps.runbooks.undo_transaction.result import Result, Verdict
 from steps.runbooks.undo_transaction.scan import Scan, cannot_undo
 from steps.runbooks.undo_transaction.server import INTERRUPTED, WRITER_LOCK, Server, is_permanent
@@ -35,7 +35,7 @@ FAILOVER_SECONDS = 180.0
 _OVERHEAD_BYTES = 4096
 
 
-def undo(cluster: Cluster, request: Request, folder: Path) -> Result:
+def undo(cluster: LiveCluster, request: Request, folder: Path) -> Result:
     """Plan an undo, and apply it if requested. The list of conflicts is written to `folder`.
 
     Raises:
@@ -66,7 +66,7 @@ class _Attempt:
         uncounted: Whether earlier attempts may have changed more rows than `undone`.
     """
 
-    def __init__(self, cluster: Cluster, request: Request, conflicts: Path, undone: int, uncounted: bool) -> None:
+    def __init__(self, cluster: LiveCluster, request: Request, conflicts: Path, undone: int, uncounted: bool) -> None:
         self._cluster, self._request, self._conflicts = cluster, request, conflicts
         self._result = Result(cluster.name, request.gtids, undone=undone, uncounted=uncounted)
         self._has_read_progress = False

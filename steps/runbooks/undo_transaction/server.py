@@ -8,7 +8,7 @@ from base64 import b64encode
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, query, refuses_statement
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, query, refuses_statement
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.cluster.work_tables import SCHEMA, drop_tables, read_work_tables
@@ -47,7 +47,7 @@ class Server:
         transaction_limit: The value of group_replication_transaction_size_limit, or 0 if there is no limit.
     """
 
-    def __init__(self, connection: Any, workflow: str) -> None:
+    def __init__(self, connection: Connection, workflow: str) -> None:
         self.connection, self.progress = connection, progress_table(workflow)
         self._used = time.monotonic()
         self.run(f"SET SESSION {NO_CLIENT_LIMITS}")

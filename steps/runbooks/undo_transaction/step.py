@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, TypeVar
 import click
 
 from steps.backups.binlogs.values import parse_gtids
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.cluster_set import require_writable
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.hold import hold_lock, lock_refusals
@@ -24,7 +25,7 @@ from steps.core.declare import artifact, option, outputs_folder, parameter, step
 from steps.core.errors import Incomplete, Refused, Temporary
 from steps.core.parameters import Text
 from steps.core.termination import stop_on_sigterm
-from steps.runbooks.undo_transaction.request import BATCH_ROWS, CONFLICTS_FILE, ROWS_PER_SECOND, Cluster, Request
+from steps.runbooks.undo_transaction.request import BATCH_ROWS, CONFLICTS_FILE, ROWS_PER_SECOND, LiveCluster, Request
 from steps.runbooks.undo_transaction.result import Result, Verdict
 
 if TYPE_CHECKING:
@@ -174,7 +175,7 @@ def _undo(kube: Kube, resource: Object, request: Request) -> Result:
 
     created, keyring = parse_time(resource["metadata"]["creationTimestamp"]), Keyring.read(os.environ)
     with closing(Bucket.from_environment(connections=16)) as bucket:
-        cluster = Cluster(
+        cluster = LiveCluster(
             name, created, primary, credentials, lambda: archives_of(bucket, kube.namespace, name), keyring
         )
         return undo(cluster, request, outputs_folder())

@@ -7,11 +7,11 @@ from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from steps.backups.physical.seeding.requirements import version_problems
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.changes.election import election_weights
 from steps.cluster.changes.restart import reasons_not_to_restart
 from steps.cluster.changes.restart_plan import SERVER_CONTAINER, restart_order, too_few_servers
+from steps.cluster.client import Kube
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.operator import version as operator_version
 from steps.cluster.operator.images import ROUTER_CONTAINER, STRATEGY_ANNOTATION, tags, template_tag

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.cluster.spec import gitops
 from steps.core.errors import StepError
 

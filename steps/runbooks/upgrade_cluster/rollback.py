@@ -10,13 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.changes.down_members import suspend_rollback, wait_for_members
 from steps.cluster.changes.restart import restart
 from steps.cluster.changes.restart_plan import SERVER_CONTAINER, SPARED, Method, RestartOptions, server_instance
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.cluster_lock import ClusterLock, read_annotation
 from steps.cluster.locks.record import rebuild_advice

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from steps.backups.status.backups import catalog_or_error
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import Credentials
+from steps.cluster import client
 from steps.cluster.changes.restart_plan import SERVER_CONTAINER, SPARED, Method, RestartOptions, server_instance
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run

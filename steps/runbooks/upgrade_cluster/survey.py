@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.option_file import same_value, settings_of
+from steps.cluster.client import Kube
 from steps.cluster.topology import Topology
 from steps.cluster.version_path import Version, parse
 from steps.core.errors import StepError

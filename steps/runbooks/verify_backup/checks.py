@@ -18,9 +18,9 @@ from steps.backups.loading.load import release_of
 from steps.backups.loading.primary import wait_for_primary
 from steps.backups.loading.rows import Target
 from steps.backups.scratch.records import CHECKS, ORDER, DataResult, VerificationRequest, dump_record, load_record, now
-from steps.clients.kube import client
 from steps.clients.mysql.connection import query
 from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
 from steps.cluster.credentials import root_credentials
 from steps.core.declare import artifact, input_file, option, outputs_folder, step
 from steps.core.log import log

@@ -11,7 +11,6 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
-from typing import Any
 
 from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.catalog.listing import Backup
@@ -22,7 +21,7 @@ from steps.backups.dumps.server_schema import Selection
 from steps.backups.loading.load import release_of
 from steps.backups.loading.rows import Target
 from steps.backups.scratch.records import Comparison, Difference
-from steps.clients.mysql.connection import Credentials, query
+from steps.clients.mysql.connection import Connection, Credentials, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
@@ -157,7 +156,7 @@ class SourceComparison:
         except StepError as error:
             return error
 
-    def _compare(self, source: SourceSnapshot, connections: list[Any]) -> None:
+    def _compare(self, source: SourceSnapshot, connections: list[Connection]) -> None:
         for connection in connections:
             query(connection, SESSION_SQL)
         copy = read_inventory(connections[0], self._selection)
@@ -185,7 +184,7 @@ class SourceComparison:
         )
 
     def _compare_rows(
-        self, source: SourceSnapshot, names: list[ObjectName], connections: list[Any]
+        self, source: SourceSnapshot, names: list[ObjectName], connections: list[Connection]
     ) -> dict[ObjectName, str]:
         """Compare the rows of the tables in `names`. Return those that could not be compared, each with the reason."""
         by_ddl = "DDL changed it while it was read"

@@ -23,7 +23,7 @@ from steps.backups.dumps.stored_columns import differing_columns, zoned_columns
 from steps.backups.loading.objects import missing_accounts, restorable_accounts
 from steps.backups.loading.rows import Target
 from steps.backups.scratch.records import ObjectCounts, TableResult
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, query, quoted, session, translate_error
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, query, quoted, session, translate_error
 from steps.core.errors import StepError, Temporary
 from steps.core.log import Progress, log
 from steps.core.report.text import join_names
@@ -107,10 +107,10 @@ def _tasks(
     name = f"{quoted(table.meta.schema)}.{quoted(table.meta.table)}"
     size = table.data_bytes
 
-    def count(connection: Any, found: _TableFindings) -> None:
+    def count(connection: Connection, found: _TableFindings) -> None:
         found.rows = int(query(connection, f"SELECT COUNT(*) FROM {name}")[0][0])
 
-    def check(connection: Any, found: _TableFindings) -> None:
+    def check(connection: Connection, found: _TableFindings) -> None:
         messages = [(str(row[2]), str(row[3])) for row in query(connection, f"CHECK TABLE {name}")]
         found.check = messages[-1][1] if messages else "nothing"
         if wrong := [
@@ -125,7 +125,7 @@ def _tasks(
             with lock:
                 found.bad.append(f"CHECK TABLE returned {found.check} instead of OK")
 
-    def recompute(connection: Any, found: _TableFindings) -> None:
+    def recompute(connection: Connection, found: _TableFindings) -> None:
         query(connection, SESSION_SQL)
         zone = table.meta.time_zone
         differing = differing_columns(connection, table.meta.schema, table.meta.table, zoned, zone) if zone else []
@@ -162,7 +162,7 @@ def _count_uncompared(lock: threading.Lock) -> Callable[[Any, _TableFindings], N
 def _compare_chunk(
     table: TablePlan, name: str, file: File, lock: threading.Lock, advance: Callable[[int], None]
 ) -> Callable[[Any, _TableFindings], None]:
-    def work(connection: Any, found: _TableFindings) -> None:
+    def work(connection: Connection, found: _TableFindings) -> None:
         sha256, size = hashlib.sha256(), 0
         for part in reread_chunk(connection, table.meta.schema, table.meta.table, file):
             sha256.update(part)
@@ -179,7 +179,7 @@ def _compare_chunk(
     return work
 
 
-def _run(connection: Any, task: _Task, found: _TableFindings, lock: threading.Lock) -> bool:
+def _run(connection: Connection, task: _Task, found: _TableFindings, lock: threading.Lock) -> bool:
     """Run a task, and return whether it finished. Record permanent errors as findings, and raise temporary errors."""
     import mysql.connector
 
@@ -228,7 +228,7 @@ FOUND_SQL = {
 """For each object type, the query that lists the names in one schema."""
 
 
-def compare_names(connection: Any, plan: RestorePlan, source: Source) -> list[ObjectCounts]:
+def compare_names(connection: Connection, plan: RestorePlan, source: Source) -> list[ObjectCounts]:
     """Compare the names of all tables, views, routines, triggers, events, libraries and accounts with the dump.
 
     Histograms are identified by their column and number of buckets.

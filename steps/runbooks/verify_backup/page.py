@@ -12,7 +12,7 @@ from steps.backups.scratch.records import ReplayResult, TableResult
 from steps.core.report import page
 from steps.core.report.junit import Suite
 from steps.core.report.page import Tile
-from steps.core.report.text import counted
+from steps.core.report.text import counted, format_bytes, format_duration
 from steps.core.report.verdict import MARKS, Outcome
 from steps.runbooks.verify_backup.comparison_report import (
     NOT_COMPARED,
@@ -21,7 +21,7 @@ from steps.runbooks.verify_backup.comparison_report import (
     replay_problems,
 )
 from steps.runbooks.verify_backup.expectations import format_expectation
-from steps.runbooks.verify_backup.verdict import Result, format_bytes, format_count, format_duration
+from steps.runbooks.verify_backup.verdict import Result, format_count
 
 SCHEMA = 1
 """The schema version of report.json. Adding a field does not change it."""

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import time
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
 
 from steps.backups.dumps.metadata import TablePlan
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding.baseline import read_baseline
 from steps.backups.scratch.records import DataResult, TableResult, VerificationRequest, now
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 from steps.core.errors import Temporary
 from steps.core.log import log, progress
 from steps.core.polling import poll
@@ -93,7 +92,7 @@ def _is_up(target: Target) -> bool:
         return False
 
 
-def _check_table(connection: Any, table: TablePlan) -> TableResult:
+def _check_table(connection: Connection, table: TablePlan) -> TableResult:
     started, name = time.monotonic(), _name(table)
     messages = [(str(row[2]), str(row[3])) for row in query(connection, f"CHECK TABLE {name}")]
     wrong = [text for kind, text in messages if kind != "note" and (kind, text) != ("status", "OK")]

@@ -23,9 +23,9 @@ from steps.backups.encryption import Cipher, DecryptionError, Keyring
 from steps.backups.scratch.cluster import scratch_name
 from steps.backups.scratch.records import ORDER, UserQuery, VerificationRequest, dump_record, now, seconds_between
 from steps.backups.scratch.spec import stored_spec
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.core.declare import artifact, option, outputs_folder, parameter, step, target_options

@@ -9,7 +9,7 @@ from typing import Any
 
 from steps.backups.loading.rows import Target
 from steps.backups.scratch.records import QueryResult, UserQuery
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, query, session
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, query, session
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.runbooks.verify_backup import expectations
@@ -124,7 +124,7 @@ def _run_query(target: Target, user_query: UserQuery, snapshot_time: datetime, t
     )
 
 
-def _rows(connection: Any, sql: str) -> tuple[list[tuple[Any, ...]], str]:
+def _rows(connection: Connection, sql: str) -> tuple[list[tuple[Any, ...]], str]:
     """Run a query, and return up to `MAX_ROWS` rows. If the result cannot be checked, also return the reason."""
     cursor = connection.cursor()
     cursor.execute(sql)

@@ -24,12 +24,12 @@ from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding.baseline import as_cloned, read_baseline
 from steps.backups.scratch.records import ORDER, REPLAY, ReplayResult, VerificationRequest, dump_record, load_record
 from steps.backups.scratch.recovery import ScratchRecovery
-from steps.clients.kube import client
-from steps.clients.kube.client import Kube
 from steps.clients.mysql.binlog.stream import follow
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.topology import server_addresses
 from steps.core.declare import artifact, input_file, option, outputs_folder, step

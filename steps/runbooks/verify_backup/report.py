@@ -26,8 +26,8 @@ from steps.backups.scratch.records import (
     now,
     parse_record,
 )
-from steps.clients.kube import client
 from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
 from steps.core.declare import artifact, option, outputs_folder, parameter, step
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME

@@ -16,7 +16,7 @@ from steps.backups.scratch.records import (
     load_record,
     now,
 )
-from steps.clients.kube import client
+from steps.cluster import client
 from steps.core.declare import artifact, input_file, option, outputs_folder, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.log import log

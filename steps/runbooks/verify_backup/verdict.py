@@ -25,7 +25,7 @@ from steps.backups.scratch.records import (
     VerificationRequest,
     seconds_between,
 )
-from steps.core.report.text import join_names
+from steps.core.report.text import format_bytes, format_duration, join_names
 from steps.core.report.verdict import Outcome
 from steps.runbooks.verify_backup.comparison_report import (
     ComparisonSummary,
@@ -373,29 +373,3 @@ def _sentence(order: VerificationRequest, outcome: Outcome, first: str, rto: flo
             return f"{order.backup} fails: {first.removesuffix('.')}"
         case _:
             return f"{order.backup} was not verified: {first}"
-
-
-def format_duration(seconds: float) -> str:
-    """Format a duration, for example as ``30 ms``, ``4.2 s``, ``3 min 20 s``, ``5 h 12 min`` or ``2 d 3 h``."""
-    if seconds < 0.1:
-        return f"{seconds * 1000:.0f} ms"
-    if seconds < 10:
-        return f"{seconds:.1f} s"
-    whole = round(seconds)
-    if whole < 120:
-        return f"{whole} s"
-    for size, unit, smaller, part in ((86400, "d", 3600, "h"), (3600, "h", 60, "min"), (60, "min", 1, "s")):
-        if whole >= 2 * size or (unit == "min" and whole >= size):
-            rest = whole % size // smaller
-            return f"{whole // size} {unit}" + (f" {rest} {part}" if rest else "")
-    return f"{whole} s"
-
-
-def format_bytes(size: int) -> str:
-    """Format a size in decimal units, for example as ``1.5 MB``."""
-    value, unit = float(size), "bytes"
-    for larger in ("kB", "MB", "GB", "TB"):
-        if value < 1000:
-            break
-        value, unit = value / 1000, larger
-    return f"{size} bytes" if unit == "bytes" else f"{value:.1f} {unit}"

@@ -10,8 +10,9 @@ from __future__ import annotations
 import json
 from datetime import UTC, datetime, timedelta
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.retry import retry_on_conflict
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.record import SEEN_PRIMARY
 from steps.cluster.policy.declared import may_be_on

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from datetime import UTC, datetime, timedelta
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import is_over, nodes_of, phase_of
 from steps.cluster.locks import cluster_lock

@@ -14,11 +14,12 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.kube.workflows import instance_labels
+from steps.cluster.client import Kube
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.runbook import priority_of

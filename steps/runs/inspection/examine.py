@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from steps.backups.status.backups import backup_status
 from steps.backups.status.binlog_checks import read_archiving
 from steps.backups.status.max_age import read_backup_limit
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.divergence import compare_members
 from steps.cluster.health.accounts import check_accounts

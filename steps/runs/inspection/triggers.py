@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import time
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_ready, name_of
+from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
 from steps.core import polling
 from steps.core.errors import StepError

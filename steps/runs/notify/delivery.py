@@ -24,7 +24,7 @@ from steps.runs.notify.settings import Destination, Settings
 from steps.runs.notify.state import Queued, State, stamp
 
 if TYPE_CHECKING:
-    from steps.clients.kube.client import Kube
+    from steps.cluster.client import Kube
 
 SEND_SECONDS = 30.0
 """Time limit for sending. Destinations are served in parallel, so a slow one does not delay the others."""

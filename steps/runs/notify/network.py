@@ -14,6 +14,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
+from steps.clients.mysql.connection import Connection
 from steps.core.log import log
 from steps.runs.notify.settings import CA_KEY, Network
 
@@ -35,7 +36,7 @@ def applied(network: Network) -> Iterator[None]:
         return settings
 
     def replace_method(method: Any) -> None:
-        session: Any = requests.Session
+        session: Connection = requests.Session
         session.merge_environment_settings = method
 
     with ExitStack() as stack:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY, Failure, failures_of
 from steps.clients.kube.workflows import FAILED, is_over, nodes_of, outputs_of, phase_of
 from steps.core.parameters.spelling import normalize

@@ -9,7 +9,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from steps.clients.kube.client import Kube, Object
+    from steps.clients.kube.api import Object
+    from steps.cluster.client import Kube
 
 NOTIFY_SECRET = "tiphys-notify"
 SETTINGS = "tiphys-settings"

@@ -19,7 +19,7 @@ from steps.core.log import log
 from steps.runs.notify.message import Message
 
 if TYPE_CHECKING:
-    from steps.clients.kube.client import Kube
+    from steps.cluster.client import Kube
 
 STATE_CONFIGMAP = "tiphys-notify-state"
 KEY = "state.json"

@@ -21,7 +21,7 @@ def notify(namespace: str, workflow: str) -> None:
     The destinations come from the Secret tiphys-notify. Without that Secret, the step does nothing. The step never
     fails, because reap later sends any undelivered messages.
     """
-    from steps.clients.kube.client import connect
+    from steps.cluster.client import connect
     from steps.runs.notify import delivery
     from steps.runs.notify.run import Run
     from steps.runs.notify.settings import read_settings

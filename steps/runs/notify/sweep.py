@@ -23,7 +23,8 @@ from steps.runs.notify.run import TRIGGER_LABEL, Run, valid_name
 from steps.runs.notify.settings import Settings, read_settings
 
 if TYPE_CHECKING:
-    from steps.clients.kube.client import Kube, Object
+    from steps.clients.kube.api import Object
+    from steps.cluster.client import Kube
 
 LIST_SECONDS = 20.0
 """How long the notification sweep waits for `reap` to share its list of runs.

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.failures import describe
 from steps.clients.kube.workflows import supplied_parameters
 from steps.runs.notify.message import ATTENTION, INFORMATION, PROBLEM, RECOVERY, Message, one_line

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from steps.core.errors import Refused
 
 if TYPE_CHECKING:
-    from steps.clients.kube.client import Kube
+    from steps.cluster.client import Kube
     from steps.cluster.locks.hold import HeldLock
     from steps.cluster.locks.record import ClusterLock
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pkgutil import resolve_name
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from steps.clients.mysql.connection import Connection
 from steps.cluster.options import workflow as workflow_option
 from steps.core.declare import step, target_options
 from steps.core.errors import StepError
@@ -16,7 +17,8 @@ from steps.runs.rollback import custom
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
-    from steps.clients.kube.client import Kube, Object
+    from steps.clients.kube.api import Object
+    from steps.cluster.client import Kube
     from steps.cluster.locks.cluster_lock import ClusterLock
     from steps.cluster.locks.journal import Entry
 
@@ -32,7 +34,7 @@ PRIMARY_TIMEOUT = 60.0
 @options.keep_ledger
 def drill_undo(namespace: str, cluster: str, workflow: str, keep_ledger: bool) -> None:
     """Roll back this workflow's changes and release its cluster lock. Another workflow's lock is left in place."""
-    from steps.clients.kube.client import connect
+    from steps.cluster.client import connect
     from steps.cluster.locks import cluster_lock, journal, multi_primary
 
     kube = connect(namespace)
@@ -118,7 +120,7 @@ def clear_ledger(kube: Kube, cluster: Object, runs: Collection[str], *, seconds:
 
     name = str(cluster["metadata"]["name"])
 
-    def clear(primary: Any) -> list[str]:
+    def clear(primary: Connection) -> list[str]:
         remove_leftovers(primary)
         return clear_unless_diverged(kube, name, root_credentials(kube, cluster), primary, runs)
 

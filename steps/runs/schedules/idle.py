@@ -6,7 +6,7 @@ reset it. If the label is removed anyway, the CronWorkflow runs within a minute 
 
 from __future__ import annotations
 
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.core.errors import StepError
 from steps.core.log import log

@@ -7,9 +7,10 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 
 from steps.backups.catalog.listing import parse_time
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict
 from steps.clients.kube.workflows import INSTANCE_LABEL, instance_labels, phase_of
+from steps.cluster.client import Kube
 from steps.cluster.policy.declared import CONFIG_MAP, read_declarations
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, SCRATCH_LABEL
 from steps.core.errors import BadParameters, StepError

@@ -10,9 +10,10 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.connection import CONNECT_SECONDS, Connection
 from steps.clients.kube.errors import Unreachable
+from steps.cluster.client import Kube
 from steps.core.polling import poll
 from tiphys.local.api.access import Access, access
 from tiphys.local.api.timestamps import now

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from steps.backups.binlogs.impact.analysis import Copy
 from steps.backups.binlogs.impact.script import Script
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.tokens import Name
 from steps.cluster.restores.state import SCHEMA, read_restores
 from steps.core.errors import Refused, StepError
@@ -30,7 +28,7 @@ class TransactionRefused(StepError):
         self.gtid, self.number, self.detail = gtid, number, detail
 
 
-def read_copy(connection: Any, administrator: str) -> Copy:
+def read_copy(connection: Connection, administrator: str) -> Copy:
     """Read the facts that the replay analysis needs from the server into which the backup was loaded."""
     fold_case = bool(query(connection, "SELECT @@lower_case_table_names")[0][0])
     if not (restores := read_restores(connection)):
@@ -61,7 +59,7 @@ def refuse_conflicts(script: Script) -> None:
     raise Refused.because([f"the copy would differ from the source. {listed}{more}. You can {'; or '.join(options)}"])
 
 
-def check_tables(connection: Any, script: Script) -> None:
+def check_tables(connection: Connection, script: Script) -> None:
     """Raise StepError unless the server has the tables and columns that the analysis expects after the replay."""
     found = {Name(*row) for row in query(connection, "SELECT table_schema, table_name FROM information_schema.tables")}
     sql = (

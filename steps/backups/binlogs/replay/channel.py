@@ -14,7 +14,7 @@ from steps.backups.binlogs.replay.feed import ArchiveFeed
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.binlogs.replay.source_server import SourceServer, serve
 from steps.backups.encryption import Keyring
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.cluster.restores.recovery import CHANNEL, OF_CHANNEL, has_channel
 from steps.core.errors import Refused, StepError, Temporary
@@ -32,11 +32,11 @@ _AFTER_OTHER_WORKER = 3030
 """Error number of an applier worker that stopped only because an earlier transaction failed."""
 
 
-def executed(connection: Any) -> GtidSet:
+def executed(connection: Connection) -> GtidSet:
     return GtidSet.parse(query(connection, "SELECT @@global.gtid_executed")[0][0])
 
 
-def check_limits(connection: Any, plan: RecoveryPlan) -> None:
+def check_limits(connection: Connection, plan: RecoveryPlan) -> None:
     """Raise Refused if a transaction exceeds the group's size limit, or if the group is in multi-primary mode."""
     settings = dict(query(connection, "SHOW GLOBAL VARIABLES LIKE 'group_replication%'"))
     name = "group_replication_transaction_size_limit"
@@ -92,7 +92,7 @@ def replay(
     return feed.withheld
 
 
-def remove_channel(connection: Any) -> None:
+def remove_channel(connection: Connection) -> None:
     """Remove the replication channel and its relay logs.
 
     MySQL Shell refuses to add a server to a cluster if the server has an unknown channel.
@@ -121,7 +121,7 @@ def _channel(host: str, credentials: Credentials, source: SourceServer) -> Itera
         remove_channel(connection)
 
 
-def _start_channel(connection: Any, source: SourceServer) -> None:
+def _start_channel(connection: Connection, source: SourceServer) -> None:
     query(connection, "SET SESSION sql_mode = ''")
     # GTID_ONLY avoids writing the replication position for each transaction, but it requires REQUIRE_ROW_FORMAT.
     # REQUIRE_ROW_FORMAT is safe here, because Group Replication uses it for its own channels too.
@@ -137,7 +137,7 @@ def _start_channel(connection: Any, source: SourceServer) -> None:
     query(connection, f"START REPLICA USER = %s PASSWORD = %s {_FOR_CHANNEL}", [login.user, login.password])
 
 
-def _wait(connection: Any, source: SourceServer, feed: ArchiveFeed) -> None:
+def _wait(connection: Connection, source: SourceServer, feed: ArchiveFeed) -> None:
     total = len(feed.remaining)
     attempts = poll(CONNECT_SECONDS, POLL_SECONDS)
     with progress("transactions", total, "transactions") as bar:
@@ -160,14 +160,14 @@ def _wait(connection: Any, source: SourceServer, feed: ArchiveFeed) -> None:
         )
 
 
-def _status(connection: Any, table: str, columns: str) -> list[tuple[Any, ...]]:
+def _status(connection: Connection, table: str, columns: str) -> list[tuple[Any, ...]]:
     rows = query(connection, f"SELECT {columns} FROM performance_schema.replication_{table} {OF_CHANNEL}")
     if not rows:
         raise Temporary(f"The replication channel {CHANNEL} was removed while it was in use.")
     return rows
 
 
-def _check_applier(connection: Any) -> None:
+def _check_applier(connection: Connection) -> None:
     """Raise the applier's error if the applier has stopped."""
     if _status(connection, "applier_status", "service_state")[0][0] == "ON":
         return

@@ -9,7 +9,7 @@ import os
 from ipaddress import ip_network
 
 from steps.backups.physical.donor import Networks
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.cluster.spec.source import lookup
 from steps.core.errors import BadParameters
 

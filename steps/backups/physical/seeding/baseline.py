@@ -21,7 +21,7 @@ from steps.backups.dumps.ddl_reader import table_shape
 from steps.backups.dumps.metadata import RestorePlan, SchemaPlan, TablePlan, ViewPlan
 from steps.backups.dumps.server_schema import Selection, read_accounts, read_schemas
 from steps.backups.dumps.source_settings import SourceSettings
-from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.restores.state import SCHEMA
 from steps.core.errors import StepError
@@ -46,7 +46,7 @@ def cloned_gtids(manifest: Manifest, executed: GtidSet) -> GtidSet:
     return cloned
 
 
-def save_baseline(connection: Any, manifest: Manifest, gtids: GtidSet, administrator: str) -> None:
+def save_baseline(connection: Connection, manifest: Manifest, gtids: GtidSet, administrator: str) -> None:
     """Store the baseline in a new `tiphys` schema.
 
     The `tiphys` schema that came with the clone is dropped, because it describes runs on the source cluster.
@@ -62,7 +62,7 @@ def save_baseline(connection: Any, manifest: Manifest, gtids: GtidSet, administr
         query(connection, f"INSERT INTO {TABLE} VALUES {', '.join(['(%s, %s)'] * len(batch))}", values)
 
 
-def _definitions(connection: Any, selection: Selection) -> Iterator[list[Any]]:
+def _definitions(connection: Connection, selection: Selection) -> Iterator[list[Any]]:
     def show(what: str) -> str:
         text = query(connection, f"SHOW CREATE {what}")[0][1]
         return text.decode(errors="replace") if isinstance(text, bytes | bytearray) else str(text)
@@ -77,7 +77,7 @@ def _definitions(connection: Any, selection: Selection) -> Iterator[list[Any]]:
             yield ["grant", str(grant)]
 
 
-def read_baseline(connection: Any) -> RestorePlan:
+def read_baseline(connection: Connection) -> RestorePlan:
     """Return the GTID set and schema definitions that were saved after the clone, as a `RestorePlan` without rows."""
     items: dict[str, list[Any]] = defaultdict(list)
     for (text,) in query(connection, f"SELECT item FROM {TABLE} ORDER BY id"):

@@ -11,8 +11,9 @@ from steps.backups.like import read_source, sized_like
 from steps.backups.physical.seeding.requirements import mycnf_of, refusal, version_of
 from steps.backups.physical.seeding.seed import obstacles, seeded_from
 from steps.backups.physical.stored import PhysicalBackup
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.client import Kube
 from steps.cluster.spec.copy import copy_of, spec_for
 from steps.cluster.spec.innodbcluster import ClusterRequest, my_cnf, new_cluster
 from steps.cluster.spec.source import SourceSpec, lookup

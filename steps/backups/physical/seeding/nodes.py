@@ -5,7 +5,7 @@ from __future__ import annotations
 import platform
 
 from steps.backups.physical.seeding.requirements import ARCHITECTURE_LABEL, architecture
-from steps.clients.kube.client import Kube
+from steps.cluster.client import Kube
 from steps.cluster.spec.source import lookup
 
 

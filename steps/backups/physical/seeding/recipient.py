@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any
 
 from steps.backups.catalog.manifest import Manifest
 from steps.backups.loading.disabled_events import alter_event, read_events
 from steps.backups.loading.rows import Target
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
-from steps.cluster.cluster_set import METADATA, query_metadata, read_cluster_set
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.cluster.cluster_set import query_metadata, read_cluster_set
 from steps.cluster.operator.accounts import ARCHIVER, create_admin_statements, drop_statement, unused_generated_accounts
+from steps.cluster.operator.names import METADATA
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 
@@ -28,7 +28,7 @@ _FAILOVER_SOURCES = (
 )
 
 
-def hold_back(connection: Any) -> None:
+def hold_back(connection: Connection) -> None:
     """Keep the source's scheduled events and replication channels from starting after the clone.
 
     The settings are made with SET PERSIST, because the clone does not overwrite persisted variables.
@@ -38,7 +38,7 @@ def hold_back(connection: Any) -> None:
     query(connection, "SET PERSIST_ONLY skip_replica_start = ON")
 
 
-def watch_clone(connection: Any, donor: str, on_failure: Callable[[str], None]) -> bool:
+def watch_clone(connection: Connection, donor: str, on_failure: Callable[[str], None]) -> bool:
     """Return whether the server has restarted with the cloned data.
 
     If the server is still cloning from the donor of an earlier attempt, that clone is killed. If its last clone
@@ -69,7 +69,7 @@ def watch_clone(connection: Any, donor: str, on_failure: Callable[[str], None]) 
     return False
 
 
-def remove_channels(connection: Any) -> None:
+def remove_channels(connection: Connection) -> None:
     """Remove the replication channels that were cloned from the source.
 
     They contain the source's replication passwords, and MySQL Shell refuses a server that has such channels.
@@ -81,7 +81,7 @@ def remove_channels(connection: Any) -> None:
             log("channel-removed-after-clone", channel=channel)
 
 
-def undo_replica_role(connection: Any) -> None:
+def undo_replica_role(connection: Connection) -> None:
     """Let the server become a writable primary even if it cloned a replica cluster of a ClusterSet.
 
     MySQL Shell keeps a replica cluster read-only by disabling a member action, which is stored with the data.
@@ -112,7 +112,7 @@ def accepts(address: str, credentials: Credentials) -> bool:
         raise Temporary(str(error)) from error
 
 
-def admit_operator(connection: Any, operator: Credentials) -> None:
+def admit_operator(connection: Connection, operator: Credentials) -> None:
     """Drop the source's cluster metadata, and set the password of the operator's account.
 
     The operator's sidecar normally does both, but not if it restarts after the clone. In that case it finds the

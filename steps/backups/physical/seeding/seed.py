@@ -28,10 +28,11 @@ from steps.backups.physical.seeding.baseline import cloned_gtids, save_baseline
 from steps.backups.physical.seeding.nodes import node_architectures
 from steps.backups.physical.seeding.requirements import ARCHITECTURE_LABEL, architecture, refusal, spec_problems
 from steps.backups.physical.stored import PARAMETERS, PhysicalBackup
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import backoff_reason, name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.accounts import revoke_foreign_access
 from steps.cluster.operator.old_volumes import MOST_SERVERS, leftover_claims

@@ -9,7 +9,6 @@ from __future__ import annotations
 import time
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
 
 from steps.clients.mysql.binlog.events import (
     GTID,
@@ -23,7 +22,7 @@ from steps.clients.mysql.binlog.events import (
     lacks_original_time,
 )
 from steps.clients.mysql.binlog.stream import follow
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.core.errors import Temporary
 
@@ -90,7 +89,7 @@ def latest(gtids: GtidSet, number: int) -> GtidSet:
     )
 
 
-def _in_recent_files(connection: Any, gtids: GtidSet) -> GtidSet:
+def _in_recent_files(connection: Connection, gtids: GtidSet) -> GtidSet:
     """Return the subset of `gtids` that is in the member's newest binary log files. Older files are not searched."""
     older, size = gtids, 0
     for name, file_size, *_ in query(connection, "SHOW BINARY LOGS")[: -SEARCH_FILES - 1 : -1]:

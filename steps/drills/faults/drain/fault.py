@@ -12,8 +12,8 @@ import threading
 from typing import Any
 
 from steps.clients.kube import cordon
-from steps.clients.kube.client import Kube
 from steps.clients.kube.errors import Forbidden
+from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import StepError

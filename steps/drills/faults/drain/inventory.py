@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from steps.clients.kube import cordon
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.kube.scheduling import (
     Volumes,
@@ -18,6 +18,7 @@ from steps.clients.kube.scheduling import (
     selector_matches,
     unreachable_claims,
 )
+from steps.cluster.client import Kube
 from steps.cluster.policy.declared import read_declarations
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import BadParameters, Refused

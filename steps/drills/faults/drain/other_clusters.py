@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 
-from steps.clients.kube.client import CLUSTER_LABEL, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import last_change, name_of, why_not_ready
+from steps.cluster.client import CLUSTER_LABEL
 from steps.cluster.locks.cluster_lock import read
 from steps.cluster.policy.declaration import PROTECTED
 from steps.cluster.policy.declared import Declarations

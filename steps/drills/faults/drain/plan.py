@@ -5,11 +5,12 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Iterator, Sequence
 
+from steps.cluster.policy.settings import SETTINGS
 from steps.core.report.text import join_names
 from steps.core.report.verdict import count
 from steps.drills.faults.drain.eviction import FINISHED, MARGIN_SECONDS, OWN_STEP, Action, Decision, servers_that_wait
 from steps.drills.faults.drain.inventory import DrainOptions, NodeInventory
-from steps.drills.guards import ALLOWED_LABEL, SETTINGS, DrillFacts
+from steps.drills.guards import ALLOWED_LABEL, DrillFacts
 
 WIDTH = 80
 """Line width of the plan, which fits a default terminal."""

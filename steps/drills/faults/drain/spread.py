@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from steps.clients.kube.client import Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound, TooManyRequests
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.kube.scheduling import Volumes, is_schedulable, schedulable_nodes

@@ -20,12 +20,13 @@ from steps.backups.dumps import mysqlbackup
 from steps.backups.dumps.layout import InvalidDump, backup_prefix, dumps
 from steps.backups.dumps.mysqlbackup import PLURAL, MySQLBackupStatus, secret_name
 from steps.backups.dumps.source_settings import SourceSettings, read_settings
-from steps.clients.kube.client import CLUSTER_LABEL, Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.default_encryption import require_default_encryption
 from steps.clients.s3.settings import Settings
+from steps.cluster.client import CLUSTER_LABEL, Kube
 from steps.cluster.operator.accounts import FIXED_NAMES, internal_names, names_in_secrets
 from steps.cluster.topology import Topology
 from steps.core.errors import BadParameters, StepError, Temporary, TimedOut

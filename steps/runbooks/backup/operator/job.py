@@ -12,9 +12,10 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from steps.backups.dumps.mysqlbackup import PLURAL, MySQLBackupStatus
-from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.client import Kube
 from steps.core import polling
 from steps.core.errors import StepError, TimedOut
 from steps.core.log import log

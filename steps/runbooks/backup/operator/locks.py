@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager
-from typing import Any
 
 from steps.backups.dumping.primary_lock import block_ddl
 from steps.backups.dumping.snapshot import LOCK_TIMEOUT_SECONDS
 from steps.backups.dumping.watchdog import watch_snapshot
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query
 from steps.cluster.topology import Topology
 
 # The Job logs in with the operator's own account (backup_main.py), so its sessions are identified by the address of the
@@ -34,7 +33,7 @@ def protect_members(
     """
     assert topology.primary is not None
 
-    def sessions(connection: Any) -> list[int]:
+    def sessions(connection: Connection) -> list[int]:
         return [int(number) for number, user in query(connection, _DUMP_SESSIONS) if user in operator_accounts]
 
     def check_all() -> None:

@@ -7,7 +7,7 @@ import json
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Self
 from urllib.parse import urlencode
 
 from steps.clients.kube.connection import Connection, NoAnswer, read_body
@@ -18,10 +18,10 @@ Object = dict[str, Any]
 """A Kubernetes object in its JSON form."""
 
 _V1, _APPS, _POLICY = "/api/v1", "/apis/apps/v1", "/apis/policy/v1"
-_ARGO, _MYSQL = "/apis/argoproj.io/v1alpha1", "/apis/mysql.oracle.com/v2"
+_ARGO = "/apis/argoproj.io/v1alpha1"
 _ACCESS = "/apis/authorization.k8s.io/v1"
 
-RESOURCES = {
+STANDARD_RESOURCES = {
     **dict.fromkeys(
         [
             *("nodes", "namespaces", "persistentvolumes"),
@@ -35,7 +35,6 @@ RESOURCES = {
     "poddisruptionbudgets": _POLICY,
     "networkpolicies": "/apis/networking.k8s.io/v1",
     **dict.fromkeys(["workflows", "workflowtemplates", "cronworkflows", "sensors"], _ARGO),
-    **dict.fromkeys(["innodbclusters", "mysqlbackups"], _MYSQL),
     "selfsubjectaccessreviews": _ACCESS,
 }
 """The API group of each resource that the steps use, keyed by the resource's plural name."""
@@ -43,13 +42,6 @@ RESOURCES = {
 CLUSTER_WIDE = ("nodes", "namespaces", "persistentvolumes", "selfsubjectaccessreviews")
 PAGE = 250
 """Page size for lists that may be long."""
-CLUSTER_LABEL = "mysql.oracle.com/cluster"
-NO_REPLICA = "mysql.oracle.com/instance-type!=read-replica"
-"""Label selector that matches group members but not read replicas.
-
-Operator 9.1.0-2.2.2 labels members as `group-member` (cluster_objects.py), but older operators do not set the label.
-The selector therefore uses `!=`, which also matches pods without the label.
-"""
 
 
 @dataclass(frozen=True)
@@ -59,15 +51,16 @@ class ExecResult:
     stderr: str
 
 
-class Kube:
+class KubeApi:
     """A thread-safe client for the objects of one namespace and for cluster-scoped objects.
 
-    Create one with `connect`. The `resource` argument of each method is a plural name from `RESOURCES`, such as
-    ``pods``.
+    The `resource` argument of each method is a plural name from `resources`, such as ``pods``.
 
     Failed requests raise ``NotFound``, ``Forbidden``, ``Conflict``, ``TooManyRequests``, ``Invalid`` or ``Unreachable``
     from :mod:`steps.clients.kube.errors`. Each of these errors maps to a step exit code.
     """
+
+    resources = STANDARD_RESOURCES
 
     def __init__(self, connection: Connection, namespace: str) -> None:
         self._connection = connection
@@ -81,7 +74,7 @@ class Kube:
         """Return the URL path of a resource, an object or a subresource."""
         scope = "" if resource in CLUSTER_WIDE else f"/namespaces/{self.namespace}"
         tail = "".join(f"/{part}" for part in (name, subresource) if part)
-        return f"{RESOURCES[resource]}{scope}/{resource}{tail}"
+        return f"{self.resources[resource]}{scope}/{resource}{tail}"
 
     def get(self, resource: str, name: str) -> Object:
         """Return an object by name. Raise `NotFound` if it does not exist."""
@@ -106,9 +99,9 @@ class Kube:
         items: list[Object] = response.get("items") or []
         return sorted(items, key=lambda item: str(item["metadata"]["name"]))
 
-    def within(self, namespace: str) -> Kube:
+    def within(self, namespace: str) -> Self:
         """Return a client for another namespace that shares this client's connections."""
-        return self if namespace == self.namespace else Kube(self._connection, namespace)
+        return self if namespace == self.namespace else type(self)(self._connection, namespace)
 
     def everywhere(self, resource: str, fields: str = "", *, page: int = PAGE) -> list[Object]:
         """Return the objects in all namespaces that match a field selector, using pagination.
@@ -121,7 +114,7 @@ class Kube:
             Unreachable: The request failed, or the continue token expired between two pages (410). The call can be
                 retried.
         """
-        path = f"{RESOURCES[resource]}/{resource}"
+        path = f"{self.resources[resource]}/{resource}"
         query = {"limit": str(page), **({"fieldSelector": fields} if fields else {})}
         items: list[Object] = []
         while True:
@@ -280,26 +273,6 @@ class Kube:
         action = f"read the log of container {container} in pod {pod}"
         return self._answer("GET", self.path("pods", pod, "log"), action, query=query).decode(errors="replace")
 
-    def cluster(self, name: str) -> Object:
-        """Return an InnoDBCluster by name.
-
-        Raises:
-            BadParameters: The cluster does not exist. The message lists the clusters that do.
-        """
-        if (cluster := self.find("innodbclusters", name)) is not None:
-            return cluster
-        names = [str(item["metadata"]["name"]) for item in self.all("innodbclusters")]
-        existing = f"Available clusters: {', '.join(names)}" if names else "Run deploy-cluster to create one"
-        raise BadParameters(f"Namespace {self.namespace} has no InnoDBCluster {name!r}. {existing}.")
-
-    def servers(self, cluster: str) -> list[Object]:
-        """Return the pods of a cluster's group members, sorted by name. Read replicas are excluded."""
-        return self.all("pods", f"{CLUSTER_LABEL}={cluster},component=mysqld,{NO_REPLICA}")
-
-    def routers(self, cluster: str) -> list[Object]:
-        """Return the pods of a cluster's Routers, sorted by name."""
-        return self.all("pods", f"{CLUSTER_LABEL}={cluster},component=mysqlrouter")
-
     def secret(self, name: str) -> dict[str, str]:
         """Return the decoded values of a Secret. Never log them."""
         data = self.get("secrets", name).get("data") or {}
@@ -344,8 +317,8 @@ class Kube:
         return data
 
 
-def connect(namespace: str) -> Kube:
-    """Return a client for `namespace`. It uses KUBECONFIG if that is set, and otherwise the pod's service account.
+def open_connection() -> Connection:
+    """Return a connection that uses KUBECONFIG if that is set, and otherwise the pod's service account.
 
     Raises:
         BadParameters: Neither is available, or the kubeconfig is invalid.
@@ -366,4 +339,4 @@ def connect(namespace: str) -> Kube:
         raise BadParameters(
             f"Cannot connect to Kubernetes: {cause}: {error}. Set KUBECONFIG to a kubeconfig file."
         ) from error
-    return Kube(Connection(settings), namespace)
+    return Connection(settings)

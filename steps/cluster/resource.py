@@ -1,0 +1,91 @@
+"""An InnoDBCluster as an object with named properties."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Any
+
+from steps.clients.kube.api import Object
+
+API_GROUP = "mysql.oracle.com"
+API_VERSION = f"{API_GROUP}/v2"
+KIND = "InnoDBCluster"
+
+
+class Cluster(dict[str, Any]):
+    """An InnoDBCluster at the time when it was read. It is also the resource's JSON form, and can be sent as such."""
+
+    @property
+    def name(self) -> str:
+        return str(self["metadata"]["name"])
+
+    @property
+    def namespace(self) -> str:
+        return str(self["metadata"].get("namespace") or "")
+
+    @property
+    def uid(self) -> str:
+        return str(self["metadata"]["uid"])
+
+    @property
+    def resource_version(self) -> str:
+        return str(self["metadata"]["resourceVersion"])
+
+    @property
+    def created_at(self) -> datetime:
+        return datetime.fromisoformat(self["metadata"]["creationTimestamp"])
+
+    @property
+    def is_being_deleted(self) -> bool:
+        return bool(self["metadata"].get("deletionTimestamp"))
+
+    @property
+    def labels(self) -> dict[str, str]:
+        return (self.get("metadata") or {}).get("labels") or {}
+
+    @property
+    def annotations(self) -> dict[str, str]:
+        return (self.get("metadata") or {}).get("annotations") or {}
+
+    @property
+    def spec(self) -> Object:
+        return self.get("spec") or {}
+
+    @property
+    def server_count(self) -> int:
+        """The number of servers that the spec requests."""
+        return int(self.spec.get("instances", 1))
+
+    @property
+    def router_count(self) -> int:
+        """The number of Routers that the spec requests."""
+        return int((self.spec.get("router") or {}).get("instances") or 0)
+
+    @property
+    def version(self) -> str:
+        """The MySQL version in the spec, or an empty string if the operator chooses it."""
+        return str(self.spec.get("version") or "")
+
+    @property
+    def mycnf(self) -> str:
+        return str(self.spec.get("mycnf") or "")
+
+    @property
+    def root_secret(self) -> str:
+        """Name of the Secret with the administrator's credentials."""
+        return str(self.spec["secretName"])
+
+    @property
+    def status(self) -> str:
+        """The operator's last diagnosis, such as ONLINE, or an empty string. It can be outdated."""
+        return str(((self.get("status") or {}).get("cluster") or {}).get("status") or "")
+
+    @property
+    def is_initialized(self) -> bool:
+        """Whether the operator has created the group."""
+        return bool((self.get("status") or {}).get("createTime"))
+
+    @property
+    def owner_reference(self) -> Object:
+        """An entry for `ownerReferences`, with which Kubernetes deletes an object together with the cluster."""
+        return {"apiVersion": API_VERSION, "kind": KIND, "name": self.name, "uid": self.uid}
