@@ -18,42 +18,56 @@ RUNS = "tiphys.commands.runs"
 LISTS = "tiphys.commands.lists"
 BACKUPS = "tiphys.commands.backups"
 
-COMMANDS: dict[str, tuple[str, str]] = {
-    # Maps each command name to its module and its summary in `tiphys --help`.
-    "up": (PLATFORM, "Start the local platform."),
-    "down": (PLATFORM, "Stop the local platform."),
-    "status": (PLATFORM, "Show the state of the local platform."),
-    "token": (RUNS, "Print the bearer token of the webhooks."),
-    "kubeconfig": (PLATFORM, "Print the path of the platform's kubeconfig."),
-    "templates": (LISTS, "List all templates, or show the parameters of one."),
-    "submit": (RUNS, "Start a run of a template."),
-    "trigger": (RUNS, "Start a run through its webhook."),
-    "runs": (LISTS, "List the newest runs."),
-    "wait": (RUNS, "Wait for a run to end."),
-    "resume": (RUNS, "Resume a run that is waiting for input."),
-    "stop": (RUNS, "Stop a run and let it clean up."),
-    "terminate": (RUNS, "Terminate a run immediately, without cleaning up."),
-    "logs": (RUNS, "Show the logs of a run."),
-    "report": (RUNS, "Download the report of a run."),
-    "undelivered": ("tiphys.commands.undelivered", "List accepted events that did not start a run."),
-    "notify": ("tiphys.commands.notify", "Test notifications."),
-    "clusters": ("tiphys.commands.clusters", "List clusters with their health, backups and drills."),
-    "backups": (BACKUPS, "List backups, or show one."),
-    "binlogs": ("tiphys.commands.binlogs", "Search, check or export the binlog archive."),
-    "doctor": ("tiphys.commands.doctor", "Check that a cluster meets Tiphys's requirements."),
-    "install": ("tiphys.commands.install", "Install Tiphys in a cluster, or upgrade it."),
-    "uninstall": ("tiphys.commands.uninstall", "Remove Tiphys from a cluster."),
-    "render": ("tiphys.commands.render", "Generate the manifests from the templates."),
-    "demo": ("tiphys.commands.demo", "Run a measured failover on this machine."),
+GROUPS: dict[str, dict[str, tuple[str, str]]] = {
+    "Run runbooks": {
+        "templates": (LISTS, "List all templates, or show the parameters of one."),
+        "submit": (RUNS, "Start a run of a template."),
+        "trigger": (RUNS, "Start a run through its webhook."),
+        "runs": (LISTS, "List the newest runs."),
+        "wait": (RUNS, "Wait for a run to end."),
+        "logs": (RUNS, "Show the logs of a run."),
+        "report": (RUNS, "Download the report of a run."),
+        "resume": (RUNS, "Resume a run that is waiting for input."),
+        "stop": (RUNS, "Stop a run and let it clean up."),
+        "terminate": (RUNS, "Terminate a run immediately, without cleaning up."),
+    },
+    "Inspect clusters and backups": {
+        "clusters": ("tiphys.commands.clusters", "List clusters with their health, backups and drills."),
+        "backups": (BACKUPS, "List backups, or show one."),
+        "binlogs": ("tiphys.commands.binlogs", "Search, check or export the binlog archive."),
+    },
+    "Webhooks and notifications": {
+        "token": (RUNS, "Print the bearer token of the webhooks."),
+        "undelivered": ("tiphys.commands.undelivered", "List accepted events that did not start a run."),
+        "notify": ("tiphys.commands.notify", "Test notifications."),
+    },
+    "Manage the installation": {
+        "doctor": ("tiphys.commands.doctor", "Check that a cluster meets Tiphys's requirements."),
+        "install": ("tiphys.commands.install", "Install Tiphys in a cluster, or upgrade it."),
+        "uninstall": ("tiphys.commands.uninstall", "Remove Tiphys from a cluster."),
+        "render": ("tiphys.commands.render", "Generate the manifests from the templates."),
+    },
+    "Local platform": {
+        "demo": ("tiphys.commands.demo", "Run a measured failover on this machine."),
+        "up": (PLATFORM, "Start the local platform."),
+        "status": (PLATFORM, "Show the state of the local platform."),
+        "down": (PLATFORM, "Stop the local platform."),
+        "kubeconfig": (PLATFORM, "Print the path of the platform's kubeconfig."),
+    },
 }
-"""The subcommands. To add one, create its module and add an entry here."""
+"""The subcommands under each heading of `tiphys --help`, with their modules and summaries.
+
+To add a subcommand, create its module and add an entry here.
+"""
+
+COMMANDS = {name: entry for commands in GROUPS.values() for name, entry in commands.items()}
 
 
 class LazyGroup(click.Group):
     """A group that lists commands from `COMMANDS` and imports a module only to run its command."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """Return the command names in the order of `COMMANDS`, which is the order in which they are typically used."""
+        """Return the command names in the order in which `tiphys --help` lists them."""
         return list(COMMANDS)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
@@ -75,9 +89,11 @@ class LazyGroup(click.Group):
         raise click.ClickException(f"{module_name} has no click command {cmd_name}: this is a bug")
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """List the commands without loading them."""
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, text) for name, (_, text) in COMMANDS.items()])
+        """List the commands by group without loading them. The summaries of all groups start in the same column."""
+        width = max(map(len, COMMANDS))
+        for heading, commands in GROUPS.items():
+            with formatter.section(heading):
+                formatter.write_dl([(name.ljust(width), summary) for name, (_, summary) in commands.items()])
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
