@@ -1,11 +1,16 @@
-"""Five-field cron schedules, parsed as in github.com/robfig/cron, which Argo Workflows and Argo Events use."""
+"""Five-field cron schedules with the semantics of github.com/robfig/cron, which Argo Workflows and Argo Events use.
+
+cronsim parses and evaluates the schedules. It follows Debian's cron, so this module handles the differences.
+"""
 
 from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
+
+from cronsim import CronSim, CronSimError
 
 LOOK_AHEAD = timedelta(days=5 * 366)
 """How far to search for a schedule's next or previous run.
@@ -24,18 +29,13 @@ DESCRIPTORS = {
 }
 """Predefined schedules such as `@daily`. Argo Workflows accepts them, but Argo Events does not."""
 
-_MINUTE = timedelta(minutes=1)
-_WEEKDAYS = {"sun": 0, "mon": 1, "tue": 2, "wed": 3, "thu": 4, "fri": 5, "sat": 6}
-_MONTHS = {"jan": 1, "feb": 2, "mar": 3, "apr": 4, "may": 5, "jun": 6}
-_MONTHS |= {"jul": 7, "aug": 8, "sep": 9, "oct": 10, "nov": 11, "dec": 12}
-_FIELDS: tuple[tuple[str, int, int, dict[str, int]], ...] = (
-    ("minute", 0, 59, {}),
-    ("hour", 0, 23, {}),
-    ("day of the month", 1, 31, {}),
-    ("month", 1, 12, _MONTHS),
-    ("day of the week", 0, 6, _WEEKDAYS),
-)
-_PART = re.compile(r"(?P<star>[*?])?(?(star)|(?P<low>\w+)(?:-(?P<high>\w+))?)(?:/(?P<step>\d+))?")
+_FIELDS = ("minute", "hour", "day of the month", "month", "day of the week")
+_WEEKDAY = 4
+_CLOCK_CHANGE = timedelta(hours=2)
+"""The most by which daylight saving time moves a clock."""
+_EXTENSIONS = re.compile(r"#|(?<![A-Z])L", re.IGNORECASE)
+"""Syntax for the nth and the last day of a month, which only cronsim accepts."""
+_WILDCARD = re.compile(r"[*?](/0*1)?")
 
 
 class InvalidSchedule(Exception):
@@ -66,44 +66,35 @@ class Schedule:
         Raises:
             InvalidSchedule: No time matches within the next five years.
         """
-        minutes, hours = self.fields[:2]
-        candidate = after.astimezone(UTC).replace(second=0, microsecond=0) + _MINUTE
-        end = candidate + LOOK_AHEAD
-        while candidate < end:
-            local = candidate.astimezone(zone)
-            if not self._has_day(local.date()):
-                midnight = datetime.combine(local.date() + timedelta(days=1), time(), zone)
-                candidate = max(candidate + _MINUTE, midnight.astimezone(UTC))
-            elif local.hour not in hours:
-                candidate += timedelta(minutes=60 - local.minute)
-            elif local.minute not in minutes:
-                candidate += _MINUTE
-            else:
-                return local
+        if found := self._nearest(after, zone, reverse=False):
+            return found
         raise InvalidSchedule("the schedule does not match any time in the next five years")
 
     def latest(self, until: datetime, zone: ZoneInfo) -> datetime | None:
         """Return the last scheduled time at or before `until`, or None if there was none in five years."""
-        minutes, hours = self.fields[:2]
-        candidate = until.astimezone(UTC).replace(second=0, microsecond=0)
-        end = candidate - LOOK_AHEAD
-        while candidate > end:
-            local = candidate.astimezone(zone)
-            if not self._has_day(local.date()):
-                midnight = datetime.combine(local.date(), time(), zone)
-                candidate = min(candidate, midnight.astimezone(UTC)) - _MINUTE
-            elif local.hour not in hours:
-                candidate -= timedelta(minutes=local.minute + 1)
-            elif local.minute not in minutes:
-                candidate -= _MINUTE
-            else:
-                return local
-        return None
+        return self._nearest(until, zone, reverse=True)
 
-    def _has_day(self, day: date) -> bool:
-        _, _, days, months, weekdays = self.fields
-        matches = (day.day in days, day.isoweekday() % 7 in weekdays)
-        return day.month in months and (any(matches) if self.either_day else all(matches))
+    def _nearest(self, start: datetime, zone: ZoneInfo, *, reverse: bool) -> datetime | None:
+        minutes, hours, days, months, weekdays = (",".join(map(str, values)) for values in self.fields)
+        if not self.either_day:
+            # cronsim requires both day fields to match only if one of them starts with an asterisk.
+            days, weekdays = ("*", weekdays) if len(self.fields[2]) == 31 else (days, "*")
+        # Give cronsim no time zone, because it would move or drop runs when daylight saving time starts or ends.
+        clock = start.astimezone(zone).replace(tzinfo=None) + (_CLOCK_CHANGE if reverse else -_CLOCK_CHANGE)
+        found = []
+        for fold in (0, 1):
+            try:
+                matches = CronSim(f"{minutes} {hours} {days} {months} {weekdays}", clock, reverse)
+            except CronSimError:  # The date does not exist, such as 30 February.
+                return None
+            for match in matches:
+                time = match.replace(tzinfo=zone, fold=fold).astimezone(UTC)
+                exists = time.astimezone(zone).replace(tzinfo=None) == match
+                if exists and (time <= start if reverse else time > start):
+                    found.append(time)
+                    break
+        nearest = min(found, key=lambda time: abs(time - start), default=None)
+        return nearest.astimezone(zone) if nearest and abs(nearest - start) < LOOK_AHEAD else None
 
 
 def parse_schedule(text: str) -> Schedule:
@@ -114,42 +105,22 @@ def parse_schedule(text: str) -> Schedule:
     """
     fields = text.split()
     if len(fields) != len(_FIELDS):
-        message = f"{text!r} has {len(fields)} fields"
-        raise InvalidSchedule(f"{message}; expected 5: minute, hour, day of the month, month, day of the week")
-    parsed = [_parse_field(field, *definition) for field, definition in zip(fields, _FIELDS, strict=True)]
-    return Schedule(text, tuple(values for values, _ in parsed), not parsed[2][1] and not parsed[4][1])
+        raise InvalidSchedule(f"{text!r} has {len(fields)} fields; expected 5: {', '.join(_FIELDS)}")
+    day_parts = f"{fields[2]},{fields[_WEEKDAY]}".split(",")
+    values = tuple(_parse_field(index, field) for index, field in enumerate(fields))
+    return Schedule(text, values, either_day=not any(map(_WILDCARD.fullmatch, day_parts)))
 
 
-def _parse_field(
-    text: str, name: str, minimum: int, maximum: int, names: dict[str, int]
-) -> tuple[frozenset[int], bool]:
-    """Parse one cron field. Return its matching values and whether it is a wildcard."""
-    values, is_any = set(), False
-    for part in text.split(","):
-        match = _PART.fullmatch(part)
-        if not match:
-            raise InvalidSchedule(
-                f"{part!r} is not a valid {name}; expected a value such as *, */2, {minimum} or {minimum}-{maximum}"
-            )
-        step = int(match["step"] or 1)
-        if match["star"]:
-            low, high = minimum, maximum
-            is_any = is_any or step == 1
-        else:
-            low = _number(match["low"], name, names)
-            high = _number(match["high"], name, names) if match["high"] else maximum if match["step"] else low
-        if not (minimum <= low <= high <= maximum and step):
-            raise InvalidSchedule(
-                f"{part!r} is not a valid {name}; expected {minimum} to {maximum}, with ranges in ascending order"
-            )
-        values |= set(range(low, high + 1, step))
-    return frozenset(values), is_any
-
-
-def _number(text: str, name: str, names: dict[str, int]) -> int:
-    if text.isascii() and text.isdigit():
-        return int(text)
+def _parse_field(index: int, text: str) -> frozenset[int]:
+    """Return the values that one field of a cron expression matches."""
+    invalid = InvalidSchedule(f"{text!r} is not a valid {_FIELDS[index]}; expected a value such as *, */2, 1 or 1-5")
+    # In Argo, Sunday is only 0. Debian's cron also accepts 7.
+    if _EXTENSIONS.search(text) or (index == _WEEKDAY and re.search(r"(^|[,-])0*7", text)):
+        raise invalid
+    fields = [text.replace("?", "*") if position == index else "*" for position in range(len(_FIELDS))]
     try:
-        return names[text.lower()]
-    except KeyError as error:
-        raise InvalidSchedule(f"{text!r} is not a valid {name}") from error
+        parsed = CronSim(" ".join(fields), datetime.now(UTC))
+    except CronSimError as error:
+        raise invalid from error
+    weekdays = {day for day in range(7) if day in parsed.weekdays}
+    return frozenset((parsed.minutes, parsed.hours, parsed.days, parsed.months, weekdays)[index])
