@@ -7,9 +7,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from steps.kube.client import Object
 from steps.s3.settings import VARIABLES
-
-Object = dict[str, Any]
 
 _S3_VARIABLES = {each.name for each in VARIABLES}
 

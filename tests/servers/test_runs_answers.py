@@ -20,10 +20,11 @@ from http_help import Quiet, serving
 from test_runs import call, node, put_run
 
 from steps.errors import BadParameters
+from steps.kube.client import Object
 from steps.kube.workflows import nodes_of, resume_patch, suspended_nodes
 from tiphys.local.api.client import Kube
 from tiphys.local.process.settings import Settings
-from tiphys.runs.api import Address, Cluster, Object
+from tiphys.runs.api import Address, Cluster
 from tiphys.runs.resuming import TRIES, resume, stop
 
 OUTPUTS = {"parameters": [{"name": "approve", "valueFrom": {"supplied": {}, "default": "NO"}}]}

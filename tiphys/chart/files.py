@@ -11,11 +11,10 @@ from collections.abc import Iterable
 from importlib.metadata import version
 from typing import Any
 
+from steps.kube.client import Object
 from steps.notify.settings import NOTIFY_SECRET
 from tiphys.chart import schema
 from tiphys.install import images, kustomize, parts, shared_bus
-
-Object = dict[str, Any]
 
 FOLDER = "../../charts/tiphys"
 """Location of the chart, relative to manifests/base."""

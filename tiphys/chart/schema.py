@@ -7,9 +7,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from steps.kube import declaration
+from steps.kube.client import Object
 from tiphys.install.pod_values import REMOVE, SIZES
-
-Object = dict[str, Any]
 
 SETTINGS = "tiphys-settings"
 KILL_SWITCH = "drills"

@@ -13,9 +13,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from steps.kube.client import Object
 from steps.kube.workflows import instance_labels
 from steps.polling import poll
-from tiphys.runs.api import Cluster, Object, address, is_internal
+from tiphys.runs.api import Cluster, address, is_internal
 from tiphys.runs.arguments import declared, errors_by_rules, scheduled, workflow
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
 from tiphys.runs.nodes import phase_of

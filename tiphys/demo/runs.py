@@ -12,10 +12,11 @@ from typing import Any
 
 from urllib3.exceptions import HTTPError
 
+from steps.kube.client import Object
 from steps.polling import poll
 from tiphys.local.platform.access import WEBHOOK_KEY, WEBHOOK_SECRET
 from tiphys.local.process.settings import Settings
-from tiphys.runs.api import Address, Cluster, Object
+from tiphys.runs.api import Address, Cluster
 from tiphys.runs.arguments import workflow
 from tiphys.runs.errors import NotFound, ToolError, Unreachable
 from tiphys.runs.following import FAILED, OUTAGE_SECONDS

@@ -6,11 +6,12 @@ import copy
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from steps.kube.client import Object
 from steps.kube.declared import CONFIG_MAP, Declarations
 from steps.mysql.innodbcluster import SCRATCH_LABEL
 from steps.s3.settings import Settings
 from tiphys.fleet.runs import SELECTORS
-from tiphys.runs.api import MYSQL, Cluster, Object
+from tiphys.runs.api import MYSQL, Cluster
 from tiphys.runs.declared import declarations_of
 from tiphys.runs.errors import Busy, Forbidden, NotFound, ToolError
 from tiphys.runs.s3 import settings_of

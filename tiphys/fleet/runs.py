@@ -7,8 +7,8 @@ from datetime import datetime, timedelta
 
 from steps.dumps.catalog import parse_time
 from steps.health.finding import CRITICAL, OK, SEVERITIES, UNKNOWN, WARNING
+from steps.kube.client import Object
 from tiphys.fleet.row import Result
-from tiphys.runs.api import Object
 
 SELECTORS = (
     "workflows.argoproj.io/cron-workflow=check-all-clusters",

@@ -12,13 +12,14 @@ from steps.dumps.catalog import parse_time
 from steps.errors import StepError
 from steps.health.declared import judge_declaration
 from steps.health.finding import OK, UNKNOWN
+from steps.kube.client import Object
 from steps.kube.declared import CONFIG_MAP
 from tiphys.fleet.buckets import Buckets
 from tiphys.fleet.namespaces import Namespace, find_namespaces, list_clusters, read_namespace
 from tiphys.fleet.row import DETAILS, MISSING, Result, Row
 from tiphys.fleet.runs import health_of, last_drill
 from tiphys.fleet.stored import StoredCluster
-from tiphys.runs.api import Cluster, Object
+from tiphys.runs.api import Cluster
 from tiphys.runs.errors import ToolError
 
 WORKERS = 32

@@ -5,14 +5,13 @@ from __future__ import annotations
 import itertools
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
 
+from steps.kube.client import Object
 from tiphys.install import applyset, credentials, order
 from tiphys.install.kube import Kube, display_name
 from tiphys.install.plan import CREATE, DELETE, KEEP, THREADS, Change, Plan, members
 from tiphys.runs.errors import Conflict, ToolError
 
-Object = dict[str, Any]
 Report = Callable[[str, str], None]
 """Progress callback that receives an action and an object name."""
 

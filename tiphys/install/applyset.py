@@ -9,9 +9,8 @@ from __future__ import annotations
 import base64
 import hashlib
 from collections.abc import Iterable
-from typing import Any
 
-Object = dict[str, Any]
+from steps.kube.client import Object
 
 MANAGED_BY = "app.kubernetes.io/managed-by"
 TOOL = "tiphys"

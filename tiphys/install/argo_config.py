@@ -8,11 +8,10 @@ from typing import Any
 
 import yaml
 
+from steps.kube.client import Object
 from tiphys.install.check_controllers import Controllers, watched_namespaces
 from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, NotFound
-
-Object = dict[str, Any]
 
 DEFAULT_CONFIG_MAP = "workflow-controller-configmap"
 

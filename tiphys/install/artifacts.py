@@ -8,11 +8,9 @@ it, so that they keep working in namespaces with a default repository.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
 
+from steps.kube.client import Object
 from workflows.overrides import ARTIFACTS_LABEL
-
-Object = dict[str, Any]
 
 CONFIG_MAP = "tiphys-artifacts"
 KEY = "default"

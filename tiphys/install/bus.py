@@ -9,16 +9,15 @@ their number of replicas.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
 from steps import polling
 from steps.health.storage import quantity
+from steps.kube.client import Object
 from tiphys.install import applyset, existing, remove
 from tiphys.install.kube import Kube, display_name
 from tiphys.install.plan import Plan
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
 
-Object = dict[str, Any]
 Volume = tuple[str, str, int]
 """A bus volume, as (access mode, storage class, size in bytes). The default storage class is ""."""
 

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
 from steps.alerts import rules
 from steps.alerts.mapping import MAPPING, parse_settings
+from steps.kube.client import Object
 from tiphys.install.findings import OK, WARNING, Finding
 from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, NotFound
-
-Object = dict[str, Any]
 
 
 def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:

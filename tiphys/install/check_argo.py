@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Any
 
+from steps.kube.client import Object
 from steps.kube.kubectl import kubectl
 from steps.mysql.innodbcluster import BINLOGS_LABEL
 from steps.report.text import join_names
@@ -15,8 +15,6 @@ from tiphys.install.findings import ERROR, OK, WARNING, Finding
 from tiphys.install.kube import Kube, display_name
 from tiphys.runs.declared import clusters_with_declared
 from tiphys.runs.errors import Forbidden, NotFound
-
-Object = dict[str, Any]
 
 CONFIG, INSTANCE = "argo-config", "argo-instance-id"
 PARALLELISM_LABEL = "workflows.argoproj.io/parallelism-limit"

@@ -6,9 +6,10 @@ import re
 from collections.abc import Iterator, Sequence
 
 from steps.dumps.encryption import SECRET
+from steps.kube.client import Object
 from steps.mysql.innodbcluster import BACKUPS_LABEL
 from tiphys.install.findings import ERROR, OK, Finding
-from tiphys.install.kube import Kube, Object
+from tiphys.install.kube import Kube
 from tiphys.runs.declared import clusters_with_declared
 from tiphys.runs.errors import ToolError
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
+from steps.kube.client import Object
 from steps.kube.kubectl import kubectl
 from tiphys.install import applyset, existing, upstream
 from tiphys.install.bus import restart_commands
@@ -13,8 +13,6 @@ from tiphys.install.findings import ERROR, OK, WARNING, Finding
 from tiphys.install.kube import Kube, UnknownKind
 from tiphys.install.upstream import Upstream
 from tiphys.runs.errors import Forbidden
-
-Object = dict[str, Any]
 
 DEFAULT_CLASS = "storageclass.kubernetes.io/is-default-class"
 ENFORCE = "pod-security.kubernetes.io/enforce"

@@ -5,15 +5,13 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Any
 
+from steps.kube.client import Object
 from tiphys.install import upstream
 from tiphys.install.findings import ERROR, OK, WARNING, Finding
 from tiphys.install.kube import Kube
 from tiphys.install.upstream import Upstream
 from tiphys.runs.errors import Forbidden, NotFound
-
-Object = dict[str, Any]
 
 KINDS = ("deployments", "statefulsets")
 STAND_IN = "mysql-local"

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
+from steps.kube.client import Object
 from steps.kube.pods import name_of
 from tiphys.install.findings import WARNING, Finding
 from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, NotFound
 from tiphys.runs.undelivered import dead_letters
-
-Object = dict[str, Any]
 
 
 def check(kube: Kube) -> Iterator[Finding]:

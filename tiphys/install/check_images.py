@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
+from steps.kube.client import Object
 from tiphys.install.findings import OK, WARNING, Finding
 from tiphys.install.images import pull_secrets
 from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, NotFound
 
-Object = dict[str, Any]
 KEY = ".dockerconfigjson"
 
 

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
+from steps.kube.client import Object
 from tiphys.install.findings import ERROR, OK, WARNING, Finding
 from tiphys.install.kube import Kube, UnknownKind
 from tiphys.install.pack import certificates
 from tiphys.runs.errors import Forbidden
-
-Object = dict[str, Any]
 
 
 def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:

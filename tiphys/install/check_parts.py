@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any
 
+from steps.kube.client import Object
 from tiphys.install import artifacts, check_step_image, existing, node_permissions
 from tiphys.install.existing import Existing
 from tiphys.install.findings import ERROR, OK, Finding
 from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden
-
-Object = dict[str, Any]
 
 _HELM_VALUES = {
     "argo-instance-id": "argo.instanceID",

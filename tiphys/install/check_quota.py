@@ -5,16 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Any
 
 import yaml
 
+from steps.kube.client import Object
 from tiphys.install import check_step_image
 from tiphys.install.findings import ERROR, OK, WARNING, Finding
 from tiphys.install.kube import Kube, UnknownKind
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
-
-Object = dict[str, Any]
 
 CHECK = "quota"
 _REFUSAL = re.compile(

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from steps.kube.client import Object
 from tiphys.install.findings import ERROR, OK, Finding
 from tiphys.install.kube import Kube, UnknownKind
 from tiphys.install.plan import THREADS
-
-Object = dict[str, Any]
 
 VERBS = ("get", "list", "create", "patch", "delete")
 RBAC = "rbac.authorization.k8s.io"

@@ -8,13 +8,14 @@ from urllib.parse import urlsplit
 
 from steps.dumps.layout import FOLDER
 from steps.errors import BadParameters, StepError
+from steps.kube.client import Object
 from steps.kube.kubectl import FIELD_MANAGER_OPTION
 from steps.s3.bucket import Bucket
 from steps.s3.retry import ObjectUnreadable, is_denied, translate_errors
 from steps.s3.settings import CONFIG_MAP, SECRET, Settings
 from tiphys.install.credentials import S3
 from tiphys.install.findings import ERROR, OK, WARNING, Finding
-from tiphys.install.kube import Kube, Object
+from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
 from tiphys.runs.s3 import open_bucket, settings_of
 

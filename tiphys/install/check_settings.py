@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
 import yaml
 
+from steps.kube.client import Object
 from tiphys.install.check_controllers import Controllers
 from tiphys.install.findings import ERROR, OK, Finding
 from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, NotFound
-
-Object = dict[str, Any]
 
 BUS_VERSION = "event-bus-version"
 _EVENTS_SETTINGS = "controller-config.yaml"

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from importlib.metadata import version
-from typing import Any
 
+from steps.kube.client import Object
 from steps.polling import poll
 from steps.template_version import VARIABLE
 from tiphys.install import existing, images, upstream
@@ -19,8 +19,6 @@ from tiphys.install.findings import ERROR, OK, WARNING, Finding
 from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, ToolError
 from workflows import sizes
-
-Object = dict[str, Any]
 
 CHECK = "step-image"
 SECONDS = 120

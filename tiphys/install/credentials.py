@@ -9,10 +9,10 @@ import base64
 import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any
 from urllib.parse import urlsplit
 
 from steps.errors import BadParameters
+from steps.kube.client import Object
 from steps.s3.settings import SECRET as S3_SECRET
 from steps.s3.settings import Settings
 from tiphys.install import applyset, artifacts
@@ -21,8 +21,6 @@ from tiphys.install.plan import GIVEN
 from tiphys.rendering import as_yaml
 from tiphys.runs.errors import ToolError
 from tiphys.runs.s3 import TIMEOUT_SECONDS
-
-Object = dict[str, Any]
 
 WEBHOOK = "tiphys-webhook"
 GITHUB = "tiphys-github"

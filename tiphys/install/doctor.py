@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any
 
+from steps.kube.client import Object
 from tiphys.install import (
     argo_config,
     check_alerts,
@@ -25,8 +25,6 @@ from tiphys.install import (
 from tiphys.install.credentials import S3
 from tiphys.install.findings import Finding
 from tiphys.install.kube import Kube
-
-Object = dict[str, Any]
 
 
 def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = True) -> Iterator[Finding]:

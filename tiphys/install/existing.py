@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
+from steps.kube.client import Object
 from steps.s3.settings import CONFIG_MAP as SETTINGS
 from tiphys.install import applyset, artifacts, instance, node_permissions, ownership
 from tiphys.install.kube import Kube, UnknownKind
 from tiphys.runs.errors import Forbidden, NotFound
-
-Object = dict[str, Any]
 
 
 @dataclass(frozen=True)

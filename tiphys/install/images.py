@@ -6,9 +6,8 @@ import re
 from importlib.metadata import version
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.runs.errors import ToolError
-
-Object = dict[str, Any]
 
 STEP = "ghcr.io/tiphys/step"
 """Default repository of the step image."""

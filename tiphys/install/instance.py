@@ -10,13 +10,11 @@ from __future__ import annotations
 import copy
 import re
 from collections.abc import Iterable
-from typing import Any
 
+from steps.kube.client import Object
 from steps.kube.workflows import INSTANCE_LABEL, instance_labels
 from tiphys.install.kube import Kube, UnknownKind
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
-
-Object = dict[str, Any]
 
 NONE = "none"
 """Value of --instance-id that removes a saved ID."""

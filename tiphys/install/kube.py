@@ -11,10 +11,9 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
 
+from steps.kube.client import Object
 from tiphys.runs.api import Cluster
 from tiphys.runs.errors import Busy, Conflict, NotFound, ToolError
-
-Object = dict[str, Any]
 
 MANAGER = "tiphys"
 """Field manager name for server-side apply."""

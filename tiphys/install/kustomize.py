@@ -9,13 +9,12 @@ import functools
 import pickle
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import TypeVar, cast
 
 import yaml
 
+from steps.kube.client import Object
 from tiphys.merge_patch import merge
-
-Object = dict[str, Any]
 
 KUSTOMIZATION = "kustomization.yaml"
 CLUSTER_WIDE = frozenset({"Namespace", "ClusterRole", "ClusterRoleBinding", "CustomResourceDefinition"})

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
 from steps.alerts.targets import INCIDENTS_LABEL
+from steps.kube.client import Object
 from steps.kube.declared import CONFIG_MAP as DECLARED
 from steps.kube.kubectl import FIELD_MANAGER_OPTION
 from steps.mysql.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL, DRILLS_LABEL, GAME_DAY_LABEL, SCRATCH_LABEL
@@ -16,7 +16,6 @@ from tiphys.install.selection import Selection
 from tiphys.runs.declared import clusters_with_declared
 from tiphys.runs.errors import Forbidden, NotFound
 
-Object = dict[str, Any]
 Clusters = dict[str, list[str]]
 """The features that each cluster has opted in to, by cluster name."""
 

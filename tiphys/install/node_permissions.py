@@ -7,13 +7,11 @@ team could edit that ConfigMap and receive the permissions at an administrator's
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Any
 
+from steps.kube.client import Object
 from tiphys.install import ownership, parts
 from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden
-
-Object = dict[str, Any]
 
 RBAC = "rbac.authorization.k8s.io"
 KINDS = frozenset({(RBAC, "ClusterRole"), (RBAC, "ClusterRoleBinding")})

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
-
+from steps.kube.client import Object
 from tiphys.install import applyset
 from tiphys.install.kube import Kube, UnknownKind, display_name
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
-
-Object = dict[str, Any]
 
 ARGO = "argoproj.io/v1alpha1"
 PART_OF = "app.kubernetes.io/part-of"

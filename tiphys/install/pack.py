@@ -9,17 +9,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from importlib.metadata import version
 from pathlib import Path
-from typing import Any
 
 import tiphys
+from steps.kube.client import Object
 from tiphys.install import applyset, artifacts, images, instance, kustomize, parts, pod_values
 from tiphys.install.kube import Kube
 from tiphys.install.order import sort_key
 from tiphys.install.shared_bus import move_to_shared_bus
 from tiphys.install.stagger import stagger
 from tiphys.runs.errors import ToolError
-
-Object = dict[str, Any]
 
 SIZES = ("single-node", "production")
 """The sizing overlays. An installation uses exactly one of them."""

@@ -6,14 +6,13 @@ import json
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from typing import Any
 
+from steps.kube.client import Object
 from steps.s3.settings import CONFIG_MAP as SETTINGS
 from tiphys.install import applyset, node_permissions, ownership
 from tiphys.install.kube import MANAGER, Kube, display_name
 from tiphys.runs.errors import Conflict, Forbidden, NotFound, ToolError
 
-Object = dict[str, Any]
 CREATE, CHANGE, KEEP, DELETE = "created", "changed", "unchanged", "removed"
 THREADS = 8
 

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import json
-from typing import Any
 
+from steps.kube.client import Object
 from workflows import sizes
 from workflows.pack import PROTECTED
-
-Object = dict[str, Any]
 
 SIZES = ("all", *sizes.STEP_SIZES, "executor", "events", "bus", "busSidecars")
 """The keys of the value `resources`."""

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
+from steps.kube.client import Object
 from steps.polling import now, poll
 from tiphys.install.check_cluster import unready
 from tiphys.install.kube import Kube, display_name
 from tiphys.runs.errors import Forbidden
-
-Object = dict[str, Any]
 
 PAUSE_SECONDS = 1.0
 _DEPLOYED = {"EventSource": "eventsource-name", "Sensor": "sensor-name"}

@@ -6,16 +6,15 @@ import contextlib
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from typing import Any
 
 from steps import polling
+from steps.kube.client import Object
 from steps.report.text import join_names
 from tiphys.install import applyset, existing, node_permissions, order, ownership
 from tiphys.install.kube import Kube, UnknownKind, display_name
 from tiphys.install.plan import THREADS, members
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
 
-Object = dict[str, Any]
 Report = Callable[[str, str], None]
 """Progress callback that receives an action (`removed` or `waiting`) and an object name."""
 

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 import yaml
 
+from steps.kube.client import Object
 from steps.mysql.source_spec import lookup
 from tiphys.install import applyset, artifacts, credentials, existing
 from tiphys.install.kube import MANAGER, Kube
 from tiphys.rendering import as_yaml
-
-Object = dict[str, Any]
 
 AWS_MANAGED_KEY = "alias/aws/s3"
 

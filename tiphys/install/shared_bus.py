@@ -17,10 +17,9 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.install import parts
 from tiphys.runs.errors import ToolError
-
-Object = dict[str, Any]
 
 TEAM = "tiphys.dev/team"
 """Label on each object that is moved to the namespace of a shared event bus. Its value is the team's namespace."""

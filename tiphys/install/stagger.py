@@ -8,9 +8,8 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Iterable
-from typing import Any
 
-Object = dict[str, Any]
+from steps.kube.client import Object
 
 UNSHIFTED = "tiphys"
 """The default namespace, whose schedules are not shifted."""

@@ -14,12 +14,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from steps.kube.client import Object
 from steps.kube.connection import READ_SECONDS, Connection, NoAnswer, read_body
 from tiphys.local.process.settings import NAMESPACE, Settings
 from tiphys.runs.errors import Busy, Conflict, Forbidden, NotFound, ToolError, Unreachable
 from tiphys.runs.suggest import nearest
-
-Object = dict[str, Any]
 
 ARGO = "/apis/argoproj.io/v1alpha1"
 MYSQL = "/apis/mysql.oracle.com/v2"

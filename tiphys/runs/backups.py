@@ -11,12 +11,12 @@ from typing import Any
 from steps.dumps.catalog import Backup, Catalog, UnfinishedBackup, Verification
 from steps.dumps.manifest import Manifest
 from steps.errors import Refused
+from steps.kube.client import Object
 from steps.physical.stored import Recording
 from steps.prune_backups.retention import Candidate, Decision, decide
 from steps.prune_backups.step import ownership_of, plan_backups, read_rules
 from steps.s3.bucket import Bucket
 from steps.s3.retry import ObjectUnreadable
-from tiphys.runs.api import Object
 
 COLUMNS = ("name", "age", "size", "rows", "made by", "verified rto", "kept as")
 MOST_TABLES = 20

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from steps.kube.client import Object
 from steps.kube.declared import CONFIG_MAP, Declarations
-from tiphys.runs.api import Cluster, Object
+from tiphys.runs.api import Cluster
 from tiphys.runs.errors import NotFound, ToolError
 
 

@@ -17,9 +17,10 @@ from rich.live import Live
 from rich.text import Text
 from rich.tree import Tree
 
+from steps.kube.client import Object
 from steps.kube.failures import NOTIFY
 from steps.polling import poll
-from tiphys.runs.api import Cluster, Object
+from tiphys.runs.api import Cluster
 from tiphys.runs.errors import NotFound, ToolError, Unreachable
 from tiphys.runs.log_lines import PROGRESS, StepMessage
 from tiphys.runs.nodes import (

@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
-from tiphys.runs.api import Object, is_internal
+from steps.kube.client import Object
+from tiphys.runs.api import is_internal
 from tiphys.runs.nodes import ENDED, cause_of, format_duration, outputs_of, parse_time, phase_of, seconds_of, waits_for
 from tiphys.runs.rules import describe_values, rules_by_parameter
 

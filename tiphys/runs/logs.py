@@ -6,8 +6,9 @@ import math
 import threading
 from collections.abc import Callable
 
+from steps.kube.client import Object
 from steps.polling import poll
-from tiphys.runs.api import Cluster, Object
+from tiphys.runs.api import Cluster
 from tiphys.runs.errors import NotFound, ToolError
 from tiphys.runs.log_lines import without_executor
 from tiphys.runs.nodes import ENDED, nodes_of, phase_of, pod_name, positions, step_name

@@ -5,16 +5,15 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any
 
 from steps.kube import workflows
+from steps.kube.client import Object
 from steps.kube.failures import OUT_OF_MEMORY, describe, failure_of, failures_of, is_generic
 from steps.kube.workflows import FAILED, nodes_of, outputs_of, supplied_parameters, suspended_nodes
 from steps.kube.workflows import OVER as ENDED
 
 __all__ = ["ENDED", "nodes_of", "outputs_of", "supplied_parameters", "suspended_nodes"]
 
-Object = dict[str, Any]
 _CHILD_FAILED = re.compile(r"child '(.+)' failed")
 
 

@@ -7,8 +7,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
+from steps.kube.client import Object
 from steps.s3.bucket import Bucket
-from tiphys.runs.api import Cluster, Object
+from tiphys.runs.api import Cluster
 from tiphys.runs.errors import ToolError
 from tiphys.runs.nodes import nodes_of, phase_of
 from tiphys.runs.s3 import bucket_of

@@ -8,9 +8,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from steps.errors import BadParameters
+from steps.kube.client import Object
 from steps.kube.retry import TRIES, retry_or_raise_conflict
 from steps.kube.workflows import has_not_started, is_over, phase_of, resume_patch
-from tiphys.runs.api import Cluster, Object
+from tiphys.runs.api import Cluster
 from tiphys.runs.errors import Conflict, ToolError
 
 

@@ -6,8 +6,9 @@ import time
 
 from urllib3.exceptions import HTTPError
 
+from steps.kube.client import Object
 from steps.kube.pods import backoff_reason
-from tiphys.runs.api import Cluster, Object
+from tiphys.runs.api import Cluster
 from tiphys.runs.errors import ToolError, Unreachable
 from tiphys.runs.log_lines import StepMessage, error_in, newest
 from tiphys.runs.nodes import Row, rows

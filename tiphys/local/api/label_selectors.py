@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
-Object = Mapping[str, Any]
+from steps.kube.client import Object
 
 
 def selects(selector: Object | None, labels: Mapping[str, str]) -> bool:

@@ -6,13 +6,13 @@ The logic follows the Kubernetes Deployment controller, without pausing, progres
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.controllers.podstate import labels, template_hash
 
-Object = Mapping[str, Any]
 HASH_LABEL = "pod-template-hash"
 REVISION = "deployment.kubernetes.io/revision"
 

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.errors import Conflict, NotFound
 from tiphys.local.api.informer import WorkQueue, reconcile_loop
 from tiphys.local.api.label_selectors import selects
@@ -17,7 +18,6 @@ from tiphys.local.controllers.caches import Caches
 from tiphys.local.controllers.deployment_plan import resolve_int_or_percent
 from tiphys.local.controllers.podstate import controller_of, is_deleted, is_finished, is_ready, labels, with_condition
 
-Object = Mapping[str, Any]
 DISRUPTED_SECONDS = 120.0
 """How long an evicted pod stays in `disruptedPods` if the controller does not observe its deletion."""
 

@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.errors import AlreadyExists, Conflict, NotFound
 from tiphys.local.api.informer import WorkQueue, reconcile_loop
 from tiphys.local.controllers.caches import Caches
 from tiphys.local.controllers.podstate import is_deleted, is_finished, is_ready, labels, owner_reference
 
-Object = Mapping[str, Any]
-
 
 def target_port(pod: Object, port: Object) -> int | None:
     """Resolve a Service's target port on `pod`. Return None if the pod has no port with that name."""
-    target = port.get("targetPort", port["port"])
+    target: int | str = port.get("targetPort", port["port"])
     if isinstance(target, int) or str(target).isdigit():
         return int(target) or int(port["port"])
     for container in pod["spec"]["containers"]:

@@ -11,10 +11,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.label_selectors import requirement_met, selects
 from tiphys.local.controllers.podstate import condition, controller_of, is_deleted, is_finished, labels
 
-Object = Mapping[str, Any]
 HOSTNAME = "kubernetes.io/hostname"
 _EFFECTS = ("NoSchedule", "NoExecute")
 

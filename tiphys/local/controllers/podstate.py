@@ -7,9 +7,8 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.timestamps import now
-
-Object = Mapping[str, Any]
 
 
 def labels(obj: Object) -> dict[str, str]:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.errors import Conflict, NotFound
 from tiphys.local.api.informer import WorkQueue, reconcile_loop
 from tiphys.local.api.object_meta import random_suffix
@@ -12,7 +12,7 @@ from tiphys.local.controllers.caches import Caches
 from tiphys.local.controllers.podstate import is_active, is_deleted, is_ready, labels, owned_by, pod_from_template
 
 
-def removal_order(pod: Mapping[str, Any]) -> tuple[Any, ...]:
+def removal_order(pod: Object) -> tuple[Any, ...]:
     """Return a sort key that determines which pods are removed first in a scale-down.
 
     As in Kubernetes, unscheduled pods are removed first, then unready pods, and then the newest pods.
@@ -22,7 +22,7 @@ def removal_order(pod: Mapping[str, Any]) -> tuple[Any, ...]:
     return bool(pod["spec"].get("nodeName")), is_ready(pod), newest_first, pod["metadata"]["name"]
 
 
-def status(owner: Mapping[str, Any], pods: list[dict[str, Any]]) -> dict[str, Any]:
+def status(owner: Object, pods: list[Object]) -> Object:
     ready = sum(is_ready(pod) for pod in pods)
     template_labels = labels(owner["spec"]["template"])
     return {
@@ -68,7 +68,7 @@ class ReplicaSetController:
             except (Conflict, NotFound):
                 return
 
-    def _pod(self, owner: dict[str, Any]) -> dict[str, Any]:
+    def _pod(self, owner: Object) -> Object:
         pod = pod_from_template(owner["spec"]["template"], owner, {})
         pod["metadata"]["name"] = f"{owner['metadata']['name']}-{random_suffix()}"
         return pod

@@ -12,6 +12,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.controllers.podstate import (
     is_deleted,
     is_finished,
@@ -21,7 +22,6 @@ from tiphys.local.controllers.podstate import (
     template_hash,
 )
 
-Object = Mapping[str, Any]
 REVISION = "controller-revision-hash"
 
 

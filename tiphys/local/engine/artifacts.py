@@ -7,8 +7,9 @@ import logging
 from pathlib import Path
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.object_store import ArtifactError, Tell, log_only, read_store, upload
-from tiphys.local.engine.model import OUTPUTS, Json, PodOutputs
+from tiphys.local.engine.model import OUTPUTS, PodOutputs
 from tiphys.local.process.settings import POD_VOLUMES
 
 log = logging.getLogger(__name__)
@@ -31,7 +32,7 @@ def inside(root: Path, path: str) -> Path:
     return file
 
 
-def read_parameters(root: Path, declared: Json, succeeded: bool) -> tuple[dict[str, str], str]:
+def read_parameters(root: Path, declared: Object, succeeded: bool) -> tuple[dict[str, str], str]:
     """Read a finished pod's output parameters.
 
     Returns:
@@ -55,7 +56,7 @@ def read_parameters(root: Path, declared: Json, succeeded: bool) -> tuple[dict[s
     return values, problem
 
 
-async def collect(kube: Any, pod: Json, folder: Path, report: Tell = log_only) -> PodOutputs:
+async def collect(kube: Any, pod: Object, folder: Path, report: Tell = log_only) -> PodOutputs:
     """Read a finished pod's output parameters and upload its artifacts.
 
     Args:
@@ -66,7 +67,7 @@ async def collect(kube: Any, pod: Json, folder: Path, report: Tell = log_only) -
     declared = json.loads((meta.get("annotations") or {}).get(OUTPUTS) or "{}")
     root, succeeded = folder / "root", (pod.get("status") or {}).get("phase") == "Succeeded"
     values, problem = read_parameters(root, declared, succeeded)
-    stored: list[Json] = []
+    stored: list[Object] = []
     for artifact in declared.get("artifacts") or []:
         try:
             if await _store(kube, meta["namespace"], root, artifact, report):
@@ -85,7 +86,7 @@ async def collect(kube: Any, pod: Json, folder: Path, report: Tell = log_only) -
     return PodOutputs(values, tuple(stored), problem, reason)
 
 
-async def _store(kube: Any, namespace: str, root: Path, artifact: Json, report: Tell) -> bool:
+async def _store(kube: Any, namespace: str, root: Path, artifact: Object, report: Tell) -> bool:
     """Upload one artifact. Return False if its file does not exist."""
     file = inside(root, artifact["path"])
     if file.is_dir():

@@ -17,13 +17,14 @@ from collections import defaultdict
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
+from steps.kube.client import Object
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import Conflict, Invalid, NotFound
 from tiphys.local.api.informer import Informer, Key, WorkQueue, key_of
 from tiphys.local.api.object_meta import version_of
 from tiphys.local.api.timestamps import format_time, parse_time
 from tiphys.local.engine.locks import Locks
-from tiphys.local.engine.model import COMPLETED_LABEL, PHASE_LABEL, Json, PodView, SpecError, any_int
+from tiphys.local.engine.model import COMPLETED_LABEL, PHASE_LABEL, PodView, SpecError, any_int
 from tiphys.local.engine.operate import ENDED, Outcome, advance
 from tiphys.local.engine.pod_manager import PodManager
 from tiphys.local.engine.spec import Lookup
@@ -59,10 +60,10 @@ class Engine:
         self.pods = PodManager(kube, settings, self.queue.add)
         self.others = {kind: Informer(kube, name) for kind, name in TEMPLATE_RESOURCES.items()}
         self.locks = Locks(self._limit, self._granted)
-        self._written: dict[Key, Json] = {}
+        self._written: dict[Key, Object] = {}
         self._uid: dict[Key, str] = {}
         self._cache_misses: set[tuple[str, str, str]] = set()
-        self._fetched: dict[tuple[str, str, str], Json] = {}
+        self._fetched: dict[tuple[str, str, str], Object] = {}
         self.workflows.on_change(self._workflow_changed)
         self.others["ConfigMap"].on_change(self._config_map_changed)
 
@@ -89,7 +90,7 @@ class Engine:
             self.queue.add(key_of(workflow))
         self.locks.serve()
 
-    def _restore_locks(self, workflow: Json) -> None:
+    def _restore_locks(self, workflow: Object) -> None:
         """Add the locks recorded in a workflow's status to the lock table."""
         spec, waits = (workflow.get("spec") or {}), defaultdict[str, list[str]](list)
         for kind, lock_state in ((workflow.get("status") or {}).get("synchronization") or {}).items():
@@ -104,14 +105,14 @@ class Engine:
             priority = any_int(spec.get("priority", 0), "spec.priority")
             self.locks.wait(holder, tuple(keys), priority, workflow["metadata"]["creationTimestamp"])
 
-    def _workflow_changed(self, change: str, workflow: Json) -> None:
+    def _workflow_changed(self, change: str, workflow: Object) -> None:
         key = key_of(workflow)
         written = self._written.get(key)
         if change != "DELETED" and written and version_of(workflow) <= version_of(written):
             return  # Ignore the watch event if it only reports a write that the engine made.
         self.queue.add(key)
 
-    def _config_map_changed(self, change: str, config_map: Json) -> None:
+    def _config_map_changed(self, change: str, config_map: Object) -> None:
         # A change to a ConfigMap may raise a semaphore's limit, so try again to grant the pending lock requests.
         self.locks.serve()
 
@@ -129,7 +130,7 @@ class Engine:
             raise SpecError(f"ConfigMap {namespace}/{name} has no key {keys[0]!r} for the semaphore's limit")
         return any_int(value, f"ConfigMap {namespace}/{name}: {keys[0]}")
 
-    def _find(self, kind: str, namespace: str, name: str) -> Json | None:
+    def _find(self, kind: str, namespace: str, name: str) -> Object | None:
         object_namespace = "" if kind == "ClusterWorkflowTemplate" else namespace
         obj = self.others[kind].objects.get((object_namespace, name)) or self._fetched.get(
             (kind, object_namespace, name)
@@ -175,14 +176,14 @@ class Engine:
         await self.pods.remove_finalizers(views, outcome.workflow)
         return await self._requeue_delay(outcome, now)
 
-    async def _advance(self, key: Key, workflow: Json, views: dict[str, PodView], now: datetime) -> Outcome:
+    async def _advance(self, key: Key, workflow: Object, views: dict[str, PodView], now: datetime) -> Outcome:
         """Compute the workflow's next state with `advance`.
 
         If a template or ConfigMap is missing from the caches, it may have just been created. In that case, fetch it
         from the API server and call `advance` again.
         """
         looked_up: set[tuple[str, str, str]] = set()
-        fetched: dict[tuple[str, str, str], Json] = {}
+        fetched: dict[tuple[str, str, str], Object] = {}
         while True:
             # All workflows can safely share `_cache_misses` and `_fetched`, because `advance` never awaits.
             self._cache_misses, self._fetched = set(), fetched
@@ -207,7 +208,7 @@ class Engine:
             if len(fetched) == previous_count:
                 return outcome
 
-    async def _reject(self, workflow: Json, message: str) -> None:
+    async def _reject(self, workflow: Object, message: str) -> None:
         """Set a workflow's phase to Error.
 
         This is used if the workflow's next state cannot be computed or stored, for example because a label is invalid.
@@ -262,7 +263,7 @@ class Engine:
         return None
 
 
-def expiry(workflow: Json) -> datetime | None:
+def expiry(workflow: Object) -> datetime | None:
     """Return the time at which a completed workflow expires under its ttlStrategy, or None if it never expires."""
     status = workflow["status"]
     spec = status.get("storedWorkflowTemplateSpec") or workflow.get("spec") or {}

@@ -13,12 +13,13 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from steps.kube.client import Object
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists, Conflict, NotFound
 from tiphys.local.api.informer import Informer, Key, WorkQueue, key_of
 from tiphys.local.api.object_meta import version_of
 from tiphys.local.api.timestamps import format_time, parse_time
-from tiphys.local.engine.model import CRON_LABEL, SCHEDULED_TIME, Json, SpecError, merged
+from tiphys.local.engine.model import CRON_LABEL, SCHEDULED_TIME, SpecError, merged
 from tiphys.local.engine.operate import ENDED
 from tiphys.local.engine.substitute import UnresolvedError, substitute
 from tiphys.local.engine.supported import check
@@ -60,17 +61,17 @@ class Plan:
     considered: datetime | None = None
     terminate: list[str] = field(default_factory=list)
     delete: list[str] = field(default_factory=list)
-    status: Json = field(default_factory=dict)
+    status: Object = field(default_factory=dict)
     next: datetime | None = None
 
 
-def schedule_text(spec: Json) -> str:
+def schedule_text(spec: Object) -> str:
     """Return the schedules and their time zone as one string, which is used to detect schedule changes."""
     zone = spec.get("timezone")
     return ",".join(f"CRON_TZ={zone} {text}" if zone else text for text in spec.get("schedules") or [])
 
 
-def adjacent_times(spec: Json, now: datetime) -> tuple[datetime | None, datetime]:
+def adjacent_times(spec: Object, now: datetime) -> tuple[datetime | None, datetime]:
     """Return the most recent scheduled time at or before `now`, and the next scheduled time.
 
     The most recent time is None if it is more than five years ago.
@@ -97,7 +98,7 @@ def adjacent_times(spec: Json, now: datetime) -> tuple[datetime | None, datetime
     return max(past).astimezone(UTC) if past else None, min(following).astimezone(UTC)
 
 
-def plan(cron: Json, children: list[Json], now: datetime, considered: datetime | None) -> Plan:
+def plan(cron: Object, children: list[Object], now: datetime, considered: datetime | None) -> Plan:
     """Decide which runs of a CronWorkflow to start, terminate and delete.
 
     Args:
@@ -140,7 +141,7 @@ def plan(cron: Json, children: list[Json], now: datetime, considered: datetime |
     return decision
 
 
-def _condition_holds(cron: Json, now: datetime) -> bool:
+def _condition_holds(cron: Object, now: datetime) -> bool:
     """Evaluate `spec.when`, which can read the CronWorkflow's name, namespace, labels and last scheduled time."""
     meta, last_run = cron["metadata"], (cron.get("status") or {}).get("lastScheduledTime")
     variables = {
@@ -154,7 +155,7 @@ def _condition_holds(cron: Json, now: datetime) -> bool:
     return should_execute(substitute(cron["spec"].get("when") or "", variables))
 
 
-def _due(cron: Json, last: datetime, now: datetime, considered: datetime | None) -> bool:
+def _due(cron: Object, last: datetime, now: datetime, considered: datetime | None) -> bool:
     """Return whether to start a run now for `last`, the most recent scheduled time."""
     meta, spec = cron["metadata"], cron["spec"]
     last_run = (cron.get("status") or {}).get("lastScheduledTime")
@@ -168,7 +169,7 @@ def _due(cron: Json, last: datetime, now: datetime, considered: datetime | None)
     return now - last <= max(tolerance, PUNCTUAL)
 
 
-def _update_counts(status: Json, children: list[Json]) -> None:
+def _update_counts(status: Object, children: list[Object]) -> None:
     """Update the CronWorkflow's active runs and its success and failure counts from its Workflows (`children`)."""
     by_uid = {child["metadata"]["uid"]: child for child in children}
     phase_of = {uid: (child.get("status") or {}).get("phase") for uid, child in by_uid.items()}
@@ -189,7 +190,7 @@ def _update_counts(status: Json, children: list[Json]) -> None:
     status.setdefault("failed", 0)
 
 
-def reference_to(workflow: Json) -> Json:
+def reference_to(workflow: Object) -> Object:
     meta = workflow["metadata"]
     return {
         "apiVersion": "argoproj.io/v1alpha1",
@@ -200,7 +201,7 @@ def reference_to(workflow: Json) -> Json:
     }
 
 
-def old_runs(spec: Json, children: list[Json]) -> list[str]:
+def old_runs(spec: Object, children: list[Object]) -> list[str]:
     """Return the names of the finished Workflows that exceed the CronWorkflow's history limits."""
     excess = []
     for succeeded, name, default in ((True, "successfulJobsHistoryLimit", 3), (False, "failedJobsHistoryLimit", 1)):
@@ -213,7 +214,7 @@ def old_runs(spec: Json, children: list[Json]) -> list[str]:
     return excess
 
 
-def workflow_for(cron: Json, scheduled: datetime) -> Json:
+def workflow_for(cron: Object, scheduled: datetime) -> Object:
     """Build the Workflow for the run at the `scheduled` time."""
     meta, spec = cron["metadata"], cron["spec"]
     metadata = spec.get("workflowMetadata") or {}
@@ -251,14 +252,14 @@ class CronController:
         self.workflows = workflows
         self._considered: dict[str, datetime] = {}
         self._runs: dict[Key, set[Key]] = {}
-        self._written: dict[Key, Json] = {}
+        self._written: dict[Key, Object] = {}
         self.crons.on_change(lambda change, cron: self.queue.add(key_of(cron)))
         workflows.on_change(self._workflow_changed)
 
     async def start(self) -> None:
         await self.crons.synced()
 
-    def _workflow_changed(self, change: str, workflow: Json) -> None:
+    def _workflow_changed(self, change: str, workflow: Object) -> None:
         name = (workflow["metadata"].get("labels") or {}).get(CRON_LABEL)
         if not name:
             return
@@ -283,7 +284,7 @@ class CronController:
             await self._end_run("terminate", name, key[0])
         for name in actions.delete:
             await self._end_run("delete", name, key[0])
-        status: Json = actions.status
+        status: Object = actions.status
         if actions.run is not None and await self._has_work(cron):
             status = await self._run(cron, actions.run, status)
         if actions.considered is not None:
@@ -293,7 +294,7 @@ class CronController:
             return None
         return max(0.01, (actions.next - datetime.now(UTC)).total_seconds() + 0.01)
 
-    async def _has_work(self, cron: Json) -> bool:
+    async def _has_work(self, cron: Object) -> bool:
         meta = cron["metadata"]
         selector = (meta.get("annotations") or {}).get(CLUSTER_SELECTOR)
         return not selector or bool(
@@ -301,7 +302,7 @@ class CronController:
             or await self.kube.list("configmaps", meta["namespace"], fields="metadata.name=tiphys-clusters")
         )
 
-    async def _run(self, cron: Json, scheduled: datetime, status: Json) -> Json:
+    async def _run(self, cron: Object, scheduled: datetime, status: Object) -> Object:
         """Create the Workflow for a scheduled run, and return the updated CronWorkflow status."""
         workflow = workflow_for(cron, scheduled)
         try:
@@ -322,7 +323,7 @@ class CronController:
         except NotFound:
             return
 
-    async def _write(self, cron: Json, status: Json) -> None:
+    async def _write(self, cron: Object, status: Object) -> None:
         """Write the CronWorkflow's status and its `last-used-schedule` annotation if they have changed."""
         meta, used = cron["metadata"], schedule_text(cron["spec"])
         patch: dict[str, Any] = {}

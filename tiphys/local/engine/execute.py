@@ -9,9 +9,10 @@ from typing import Any
 
 import yaml
 
+from steps.kube.client import Object
 from tiphys.local.api.timestamps import parse_time
 from tiphys.local.engine.locks import lock_keys
-from tiphys.local.engine.model import Json, SpecError, any_int, fulfilled, node_id, parse_duration, pod_name, text_of
+from tiphys.local.engine.model import SpecError, any_int, fulfilled, node_id, parse_duration, pod_name, text_of
 from tiphys.local.engine.podspec import build_pod
 from tiphys.local.engine.retry import backoff_deadline, evaluate_retry
 from tiphys.local.engine.run import NodeError, ParallelismReached, Place, Run
@@ -31,7 +32,7 @@ FIRST_TRY: Variables = {
 """Values of ``lastRetry.*`` during the first attempt, as in Argo."""
 
 
-def execute(run: Run, name: str, ref: Json, place: Place, arguments: Json) -> Json:
+def execute(run: Run, name: str, ref: Object, place: Place, arguments: Object) -> Object:
     """Advance a node and return it, creating the node first if necessary.
 
     Args:
@@ -67,14 +68,14 @@ def execute(run: Run, name: str, ref: Json, place: Place, arguments: Json) -> Js
         raise NodeError(str(error)) from error
 
 
-def execute_steps(run: Run, node: Json, template: Json, inner: Place, variables: Variables) -> Json:
+def execute_steps(run: Run, node: Object, template: Object, inner: Place, variables: Variables) -> Object:
     """Advance a Steps node and return it, running each of its steps with `execute`."""
     return advance_steps(run, node, template, inner, variables, execute)
 
 
 def _acquire_locks(
-    run: Run, name: str, ref: Json, place: Place, template: Json, inputs: Json, variables: Variables
-) -> Json | None:
+    run: Run, name: str, ref: Object, place: Place, template: Object, inputs: Object, variables: Variables
+) -> Object | None:
     """Acquire the template's locks. Return None on success, or the pending node if it must wait for a lock."""
     namespace = run.workflow["metadata"]["namespace"]
     keys = lock_keys(substitute(template["synchronization"], variables), namespace)
@@ -92,7 +93,7 @@ def _acquire_locks(
     return None
 
 
-def _kind(template: Json) -> str:
+def _kind(template: Object) -> str:
     return {"container": "Pod", "steps": "Steps", "suspend": "Suspend"}[
         next(kind for kind in ("container", "steps", "suspend") if kind in template)
     ]
@@ -102,12 +103,12 @@ class _TemplateRun:
     """The execution of one template with resolved inputs. With a `retryStrategy`, it can have several attempts."""
 
     def __init__(
-        self, run: Run, ref: Json, place: Place, template: Json, context: str, inputs: Json, variables: Variables
+        self, run: Run, ref: Object, place: Place, template: Object, context: str, inputs: Object, variables: Variables
     ) -> None:
         self.run, self.ref, self.place, self.template = run, ref, place, template
         self.context, self.inputs, self.variables = context, inputs, variables
 
-    def begin(self, name: str, kind: str, phase: str) -> Json:
+    def begin(self, name: str, kind: str, phase: str) -> Object:
         """Return the workflow node `name`. If the node does not exist, create it with the template's inputs."""
         node = self.run.node(name)
         if node is None:
@@ -116,7 +117,7 @@ class _TemplateRun:
                 node["inputs"] = self.inputs
         return node
 
-    def retried(self, name: str) -> Json:
+    def retried(self, name: str) -> Object:
         """Run the template until an attempt succeeds or the retry strategy allows no more attempts."""
         run = self.run
         declared = self.template["retryStrategy"]
@@ -151,7 +152,7 @@ class _TemplateRun:
             if not fulfilled(child):
                 return node
 
-    def once(self, name: str, extra: Mapping[str, Any], deadline: datetime | None = None) -> Json:
+    def once(self, name: str, extra: Mapping[str, Any], deadline: datetime | None = None) -> Object:
         """Run one attempt of the template in the workflow node `name`."""
         if "steps" in self.template:
             node = self.begin(name, "Steps", "Running")
@@ -167,7 +168,7 @@ class _TemplateRun:
             return self.suspended(name, {**self.variables, **extra})
         return self.contained(name, extra, deadline)
 
-    def suspended(self, name: str, variables: Variables) -> Json:
+    def suspended(self, name: str, variables: Variables) -> Object:
         """Suspend the node until it is resumed or its duration has elapsed."""
         run, node = self.run, self.run.node(name)
         if node is None:
@@ -191,7 +192,7 @@ class _TemplateRun:
                 run.wake_at(end)
         return node
 
-    def contained(self, name: str, extra: Mapping[str, Any], deadline: datetime | None) -> Json:
+    def contained(self, name: str, extra: Mapping[str, Any], deadline: datetime | None) -> Object:
         """Request a pod for the node if it does not have one yet."""
         run, node = self.run, self.run.node(name)
         if node is not None and (node["phase"] != "Pending" or node["id"] in run.pods):
@@ -225,7 +226,7 @@ class _TemplateRun:
         )
         return node
 
-    def time_left(self, node: Json | None, deadline: datetime | None) -> tuple[int | None, str]:
+    def time_left(self, node: Object | None, deadline: datetime | None) -> tuple[int | None, str]:
         """Return the seconds left until the pod's deadline, and a failure message for the pod's node.
 
         The time is None if there is no deadline. The message is empty unless the deadline has passed.
@@ -245,7 +246,7 @@ class _TemplateRun:
         return max(1, math.ceil(seconds)), message if seconds <= 0 else ""
 
 
-def _with_default(item: Json, inputs: Json) -> Json:
+def _with_default(item: Object, inputs: Object) -> Object:
     """Return the definition of an output parameter with its default filled in.
 
     An output that has no default inherits the default of the input with the same name.
@@ -257,7 +258,7 @@ def _with_default(item: Json, inputs: Json) -> Json:
     return {**item, "valueFrom": source}
 
 
-def fill_supplied(node: Json) -> None:
+def fill_supplied(node: Object) -> None:
     """Apply default values to the outputs that were not supplied when a node was resumed.
 
     Raises:

@@ -8,13 +8,14 @@ from __future__ import annotations
 import json
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.engine.functions import to_text
-from tiphys.local.engine.model import Json, SpecError
+from tiphys.local.engine.model import SpecError
 from tiphys.local.engine.scope import Variables
 from tiphys.local.engine.substitute import substitute
 
 
-def expand(step: Json, scope: Variables) -> list[tuple[Json, Variables]]:
+def expand(step: Object, scope: Variables) -> list[tuple[Object, Variables]]:
     """Expand a step into one step per `withParam` item, and return each step with its variables.
 
     A step without `withParam` is returned unchanged. A step whose `withParam` list is empty is also returned unchanged,
@@ -35,7 +36,7 @@ def expand(step: Json, scope: Variables) -> list[tuple[Json, Variables]]:
     return [_for_item(step, scope, index, item) for index, item in enumerate(items)] or [(step, scope)]
 
 
-def _for_item(step: Json, scope: Variables, index: int, item: Any) -> tuple[Json, Variables]:
+def _for_item(step: Object, scope: Variables, index: int, item: Any) -> tuple[Object, Variables]:
     variables = {**scope, "item": to_text(item)}
     label = to_text(item)
     if isinstance(item, dict):

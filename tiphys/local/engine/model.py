@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any
 
-Json = dict[str, Any]
+from steps.kube.client import Object
 
 DOMAIN = "workflows.argoproj.io"
 WORKFLOW_LABEL = f"{DOMAIN}/workflow"
@@ -122,7 +122,7 @@ class PodOutputs:
     """
 
     parameters: Mapping[str, str] = field(default_factory=dict)
-    artifacts: tuple[Json, ...] = ()
+    artifacts: tuple[Object, ...] = ()
     problem: str = ""
     reason: str = ""
 
@@ -136,7 +136,7 @@ class PodView:
         waits: Message that explains why output collection is blocked, or an empty string if it is not blocked.
     """
 
-    pod: Json
+    pod: Object
     collected: PodOutputs | None = None
     waits: str = ""
 
@@ -145,7 +145,7 @@ class PodView:
         return str(self.pod.get("status", {}).get("phase") or "Pending")
 
     @property
-    def main(self) -> Json:
+    def main(self) -> Object:
         """The status of the main container, or an empty dict if it has not been reported yet."""
         statuses = self.pod.get("status", {}).get("containerStatuses") or []
         return next((status for status in statuses if status.get("name") == "main"), {})

@@ -6,9 +6,10 @@ import json
 from contextlib import suppress
 from datetime import timedelta
 
+from steps.kube.client import Object
 from tiphys.local.api.timestamps import parse_time
 from tiphys.local.engine.execute import fill_supplied, workflow_deadline
-from tiphys.local.engine.model import OUTPUTS, Json, PodView, SpecError, fulfilled, text_of
+from tiphys.local.engine.model import OUTPUTS, PodView, SpecError, fulfilled, text_of
 from tiphys.local.engine.run import Run
 
 DEADLINE_MARGIN = timedelta(seconds=2)
@@ -34,7 +35,7 @@ def observe(run: Run) -> None:
     _fail_waiting_nodes(run)
 
 
-def _after_resume(run: Run, node: Json) -> None:
+def _after_resume(run: Run, node: Object) -> None:
     """Set the finish time of a resumed Suspend node, and apply defaults to the outputs that were not supplied."""
     if node["phase"] == "Succeeded" and not node.get("finishedAt"):
         run.mark(node, "Succeeded")
@@ -48,7 +49,7 @@ def settled(run: Run) -> bool:
     return all(view.finished and view.collected is not None for view in run.pods.values())
 
 
-def _clean_up_pod(run: Run, node: Json, view: PodView | None) -> None:
+def _clean_up_pod(run: Run, node: Object, view: PodView | None) -> None:
     """Stop a node's pod and store its outputs. The node has already failed because of a shutdown or deadline."""
     if view is None:
         return
@@ -59,7 +60,7 @@ def _clean_up_pod(run: Run, node: Json, view: PodView | None) -> None:
         _store_outputs(run, node, view)
 
 
-def _update_from_pod(run: Run, node: Json, view: PodView) -> None:
+def _update_from_pod(run: Run, node: Object, view: PodView) -> None:
     status = view.pod.get("status") or {}
     if status.get("podIP"):
         node["podIP"] = status["podIP"]
@@ -120,7 +121,7 @@ def end_of(view: PodView) -> tuple[str, str]:
     return "Failed", message
 
 
-def _ended_before_deletion(view: PodView, terminated: Json) -> bool:
+def _ended_before_deletion(view: PodView, terminated: Object) -> bool:
     meta = view.pod["metadata"]
     if not terminated.get("finishedAt"):
         return False
@@ -128,11 +129,11 @@ def _ended_before_deletion(view: PodView, terminated: Json) -> bool:
     return parse_time(terminated["finishedAt"]) < parse_time(meta["deletionTimestamp"]) - grace
 
 
-def _store_outputs(run: Run, node: Json, view: PodView) -> None:
+def _store_outputs(run: Run, node: Object, view: PodView) -> None:
     """Store the collected outputs in the node and export any global outputs, even if the pod failed."""
     assert view.collected is not None
     declared = json.loads((view.pod["metadata"].get("annotations") or {}).get(OUTPUTS) or "{}")
-    outputs: Json = {}
+    outputs: Object = {}
     parameters = []
     for item in declared.get("parameters") or []:
         value = view.collected.parameters.get(item["name"], (item.get("valueFrom") or {}).get("default"))
@@ -148,7 +149,7 @@ def _store_outputs(run: Run, node: Json, view: PodView) -> None:
     run.export(node)
 
 
-def _enforce_limits(run: Run, node: Json, view: PodView) -> None:
+def _enforce_limits(run: Run, node: Object, view: PodView) -> None:
     """Stop a running pod if the workflow is shutting down or a deadline has passed."""
     if view.finished:
         return

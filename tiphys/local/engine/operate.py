@@ -18,6 +18,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from steps.kube.client import Object
 from tiphys.local.api.timestamps import format_time
 from tiphys.local.engine.execute import execute, workflow_deadline
 from tiphys.local.engine.expression import evaluate_bool
@@ -26,7 +27,6 @@ from tiphys.local.engine.model import (
     COMPLETED_LABEL,
     PHASE_LABEL,
     TEMPLATE_LABEL,
-    Json,
     PodView,
     SpecError,
     failed,
@@ -55,14 +55,14 @@ class Outcome:
         wake: Time at which to reconcile again even if nothing changes, or None.
     """
 
-    workflow: Json
-    create: list[Json] = field(default_factory=list)
+    workflow: Object
+    create: list[Object] = field(default_factory=list)
     stop: list[str] = field(default_factory=list)
     release: list[str] = field(default_factory=list)
     wake: datetime | None = None
 
 
-def advance(workflow: Json, pods: Mapping[str, PodView], now: datetime, lookup: Lookup, locks: Locks) -> Outcome:
+def advance(workflow: Object, pods: Mapping[str, PodView], now: datetime, lookup: Lookup, locks: Locks) -> Outcome:
     """Compute the next state of a workflow.
 
     Args:
@@ -95,7 +95,7 @@ def advance(workflow: Json, pods: Mapping[str, PodView], now: datetime, lookup: 
     return _outcome(run)
 
 
-def _stored_spec(workflow: Json, lookup: Lookup) -> Json:
+def _stored_spec(workflow: Object, lookup: Lookup) -> Object:
     """Return the workflow's spec merged with that of its WorkflowTemplate, if it refers to one.
 
     The merged spec is computed on the first call and stored in the workflow's status.
@@ -103,7 +103,7 @@ def _stored_spec(workflow: Json, lookup: Lookup) -> Json:
     status, spec = workflow["status"], workflow.get("spec") or {}
     if "storedWorkflowTemplateSpec" not in status:
         status["storedWorkflowTemplateSpec"] = execution_spec(workflow, lookup)
-    stored: Json = {key: value for key, value in status["storedWorkflowTemplateSpec"].items()}
+    stored: Object = {key: value for key, value in status["storedWorkflowTemplateSpec"].items()}
     # Use the current `shutdown`, `suspend` and `activeDeadlineSeconds`, because users can edit them during a run.
     for field_name in ("shutdown", "suspend", "activeDeadlineSeconds"):
         if field_name in spec:
@@ -111,7 +111,7 @@ def _stored_spec(workflow: Json, lookup: Lookup) -> Json:
     return stored
 
 
-def _label(workflow: Json, spec: Json, variables: Mapping[str, object]) -> None:
+def _label(workflow: Object, spec: Object, variables: Mapping[str, object]) -> None:
     """Set the labels and annotations that a workflow receives when it starts."""
     meta = workflow["metadata"]
     metadata = spec.get("workflowMetadata") or {}
@@ -196,7 +196,7 @@ def _hooks_finished(run: Run) -> bool:
     return fulfilled(node) and settled(run)
 
 
-def _exit_handler(run: Run) -> Json | None:
+def _exit_handler(run: Run) -> Object | None:
     """Run the exit handler and return its node.
 
     Return None if the workflow has no exit handler, or if its shutdown strategy does not allow the handler to start.
@@ -229,7 +229,7 @@ def _exit_handler(run: Run) -> Json | None:
     return handler
 
 
-def _own_parameters(run: Run) -> list[Json]:
+def _own_parameters(run: Run) -> list[Object]:
     """Return the workflow's parameters as arguments for the entrypoint and the exit handler."""
     parameters = (run.spec.get("arguments") or {}).get("parameters") or []
     names = [item["name"] for item in parameters]
@@ -258,7 +258,7 @@ def _acquire_locks(run: Run) -> bool:
     return not waiting_for
 
 
-def _set_phase(workflow: Json, phase: str, message: str) -> None:
+def _set_phase(workflow: Object, phase: str, message: str) -> None:
     status, meta = workflow["status"], workflow["metadata"]
     status["phase"] = phase
     status.pop("message", None)
@@ -268,7 +268,7 @@ def _set_phase(workflow: Json, phase: str, message: str) -> None:
     meta["labels"] = {**(meta.get("labels") or {}), **labels}
 
 
-def _end(workflow: Json, phase: str, message: str, now: datetime) -> None:
+def _end(workflow: Object, phase: str, message: str, now: datetime) -> None:
     """Set the workflow's final phase, and mark any unfinished nodes as Error."""
     status = workflow["status"]
     _set_phase(workflow, phase, message)
@@ -279,7 +279,7 @@ def _end(workflow: Json, phase: str, message: str, now: datetime) -> None:
             node |= {"phase": "Error", "message": "Workflow operation error", "finishedAt": format_time(now)}
 
 
-def _holders(workflow: Json) -> list[str]:
+def _holders(workflow: Object) -> list[str]:
     """Return the names that identify the workflow and its nodes as holders in the lock table."""
     workflow_key = f"{workflow['metadata']['namespace']}/{workflow['metadata']['name']}"
     nodes = (workflow.get("status") or {}).get("nodes") or {}
@@ -312,7 +312,7 @@ def _outcome(run: Run) -> Outcome:
 
 def _publish_locks(run: Run, released: set[str]) -> None:
     """Record lock holders and waiters in status.synchronization, as Argo does. The engine reloads them on restart."""
-    synchronization: Json = {}
+    synchronization: Object = {}
     for holder in _holders(run.workflow):
         if holder in released:
             continue
@@ -320,7 +320,7 @@ def _publish_locks(run: Run, released: set[str]) -> None:
         for state, keys in (("holding", run.locks.keys_of(holder)), ("waiting", waiter.keys if waiter else ())):
             for key in keys:
                 kind = "mutex" if "/Mutex/" in key else "semaphore"
-                entry: Json = {kind: key}
+                entry: Object = {kind: key}
                 entry |= {"holder": holder} if kind == "mutex" else {"holders": [holder]}
                 synchronization.setdefault(kind, {}).setdefault(state, []).append(entry)
     if synchronization:

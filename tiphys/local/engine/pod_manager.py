@@ -7,6 +7,7 @@ import logging
 from collections.abc import Callable
 from contextlib import suppress
 
+from steps.kube.client import Object
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists, ApiError, NotFound, Unreachable
 from tiphys.local.api.informer import Informer, Key
@@ -16,7 +17,6 @@ from tiphys.local.engine.model import (
     NODE_ID,
     POD_FINALIZER,
     WORKFLOW_LABEL,
-    Json,
     PodOutputs,
     PodView,
     fulfilled,
@@ -34,14 +34,14 @@ class PodManager:
         self.kube, self.settings = kube, settings
         self.informer = Informer(kube, "pods", labels=WORKFLOW_LABEL)
         self._changed = changed
-        self._pods_of: dict[Key, dict[str, Json]] = {}
+        self._pods_of: dict[Key, dict[str, Object]] = {}
         self._collected: dict[str, PodOutputs] = {}
         self._collecting: dict[str, asyncio.Task[None]] = {}
         self._waits: dict[str, str] = {}
         self._refused: dict[Key, dict[str, PodView]] = {}
         self.informer.on_change(self._changed_pod)
 
-    def _changed_pod(self, change: str, pod: Json) -> None:
+    def _changed_pod(self, change: str, pod: Object) -> None:
         meta = pod["metadata"]
         key = (meta["namespace"], meta["labels"][WORKFLOW_LABEL])
         node = (meta.get("annotations") or {}).get(NODE_ID)
@@ -76,7 +76,7 @@ class PodManager:
             view.waits = self._waits.get(meta["uid"], "")
         return views
 
-    async def _collect(self, key: Key, pod: Json) -> None:
+    async def _collect(self, key: Key, pod: Object) -> None:
         uid = pod["metadata"]["uid"]
 
         def report_wait(message: str) -> None:
@@ -93,7 +93,7 @@ class PodManager:
             self._waits.pop(uid, None)
             self._changed(key)
 
-    async def create(self, key: Key, pod: Json) -> None:
+    async def create(self, key: Key, pod: Object) -> None:
         """Create a pod unless it already exists. If the API server rejects it, record it as a failed pod.
 
         Raises:
@@ -134,7 +134,7 @@ class PodManager:
         except NotFound:
             return
 
-    async def remove_finalizers(self, views: dict[str, PodView], workflow: Json) -> None:
+    async def remove_finalizers(self, views: dict[str, PodView], workflow: Object) -> None:
         """Remove the finalizer from pods whose results have been recorded in the workflow status."""
         nodes = workflow["status"].get("nodes") or {}
         finished = [
@@ -144,7 +144,7 @@ class PodManager:
         ]
         await asyncio.gather(*(self._release(pod) for pod in finished))
 
-    async def _release(self, pod: Json) -> None:
+    async def _release(self, pod: Object) -> None:
         meta = pod["metadata"]
         finalizers = meta.get("finalizers") or []
         if POD_FINALIZER not in finalizers:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.engine.model import (
     COMPLETED_LABEL,
     INPUT_ARTIFACTS,
@@ -14,21 +15,27 @@ from tiphys.local.engine.model import (
     OUTPUTS,
     POD_FINALIZER,
     WORKFLOW_LABEL,
-    Json,
     any_int,
     pod_name,
 )
 from tiphys.local.engine.supported import IGNORED
 
 
-def without_ignored(container: Json) -> Json:
+def without_ignored(container: Object) -> Object:
     """Return the container without the fields that the local engine ignores."""
     return {key: value for key, value in container.items() if key not in IGNORED}
 
 
 def build_pod(
-    workflow: Json, spec: Json, node: Json, template: Json, *, on_exit: bool, deadline: int | None, outputs_prefix: str
-) -> Json:
+    workflow: Object,
+    spec: Object,
+    node: Object,
+    template: Object,
+    *,
+    on_exit: bool,
+    deadline: int | None,
+    outputs_prefix: str,
+) -> Object:
     """Build the Pod for `node`.
 
     Args:
@@ -98,7 +105,7 @@ def build_pod(
     }
 
 
-def declared_outputs(template: Json, prefix: str) -> Json:
+def declared_outputs(template: Object, prefix: str) -> Object:
     """Return the template's outputs, with an S3 key set for every artifact."""
     outputs = template.get("outputs") or {}
     artifacts = [
@@ -111,12 +118,12 @@ def declared_outputs(template: Json, prefix: str) -> Json:
     return {"parameters": outputs.get("parameters") or [], "artifacts": artifacts}
 
 
-def _template_deadline(template: Json) -> int | None:
+def _template_deadline(template: Object) -> int | None:
     value = template.get("activeDeadlineSeconds")
     return None if value is None else any_int(value, f"templates.{template['name']}.activeDeadlineSeconds")
 
 
-def _input_artifacts(node: Json) -> list[Json]:
+def _input_artifacts(node: Object) -> list[Object]:
     return [
         {"path": item["path"], "bucket": item["s3"].get("bucket", ""), "key": item["s3"]["key"]}
         for item in (node.get("inputs") or {}).get("artifacts") or []

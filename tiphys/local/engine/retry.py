@@ -7,9 +7,10 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.timestamps import parse_time
 from tiphys.local.engine.expression import evaluate_bool
-from tiphys.local.engine.model import Json, SpecError, any_int, failed, parse_duration
+from tiphys.local.engine.model import SpecError, any_int, failed, parse_duration
 from tiphys.local.engine.run import Run
 from tiphys.local.engine.scope import retry_variables
 from tiphys.local.engine.substitute import substitute
@@ -17,7 +18,9 @@ from tiphys.local.engine.substitute import substitute
 _TRANSIENT = re.compile(r"timed? ?out|connection (?:refused|reset)|too many requests|temporar|exit code 64", re.I)
 
 
-def evaluate_retry(run: Run, node: Json, attempts: list[Json], strategy: Json, variables: Mapping[str, Any]) -> None:
+def evaluate_retry(
+    run: Run, node: Object, attempts: list[Object], strategy: Object, variables: Mapping[str, Any]
+) -> None:
     """Complete the Retry node if its last attempt succeeded or must not be retried.
 
     Unlike in Argo, the policy, limit and expression are evaluated before the backoff delay.
@@ -45,7 +48,7 @@ def evaluate_retry(run: Run, node: Json, attempts: list[Json], strategy: Json, v
             end(run, node, last, last["phase"], "retryStrategy.expression evaluated to false")
 
 
-def _policy_allows(strategy: Json, last: Json) -> bool:
+def _policy_allows(strategy: Object, last: Object) -> bool:
     """Return whether the retry policy allows a retry after the attempt `last`."""
     policy = strategy.get("retryPolicy") or ("Always" if strategy["expression"] else "OnFailure")
     allowed: dict[str, bool] = {
@@ -59,7 +62,7 @@ def _policy_allows(strategy: Json, last: Json) -> bool:
     return allowed[policy]
 
 
-def end(run: Run, node: Json, last: Json, phase: str, message: str) -> None:
+def end(run: Run, node: Object, last: Object, phase: str, message: str) -> None:
     """Complete the Retry node with the outputs of its last attempt."""
     if "outputs" in last:
         node["outputs"] = last["outputs"]
@@ -67,7 +70,7 @@ def end(run: Run, node: Json, last: Json, phase: str, message: str) -> None:
 
 
 def backoff_deadline(
-    run: Run, node: Json, attempts: list[Json], strategy: Json
+    run: Run, node: Object, attempts: list[Object], strategy: Object
 ) -> tuple[datetime | None, datetime | None]:
     """Return the earliest start time of the next attempt, and the deadline for all attempts.
 

@@ -8,9 +8,10 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.timestamps import format_time
 from tiphys.local.engine.locks import Locks
-from tiphys.local.engine.model import Json, PodView, SpecError, any_int, failed, fulfilled, merged, node_id, pod_name
+from tiphys.local.engine.model import PodView, SpecError, any_int, failed, fulfilled, merged, node_id, pod_name
 from tiphys.local.engine.scope import Variables
 from tiphys.local.engine.spec import Lookup, find_template
 from tiphys.local.engine.supported import check_spec, without_nulls
@@ -46,19 +47,19 @@ class Place:
 class Run:
     """The state of one reconciliation. `workflow` is a private copy that is modified in place."""
 
-    workflow: Json
-    spec: Json
+    workflow: Object
+    spec: Object
     globals: Variables
     pods: Mapping[str, PodView]
     lookup: Lookup
     locks: Locks
     now: datetime
-    create: list[Json] = field(default_factory=list)
+    create: list[Object] = field(default_factory=list)
     stop: list[str] = field(default_factory=list)
     wake: datetime | None = None
 
     @classmethod
-    def copy_of(cls, workflow: Json) -> Json:
+    def copy_of(cls, workflow: Object) -> Object:
         """Return a copy of `workflow` whose metadata and status can be modified.
 
         The copy shares `spec` and `status.storedWorkflowTemplateSpec` with the original. The engine never modifies
@@ -82,13 +83,13 @@ class Run:
         return str(self.workflow["metadata"]["name"])
 
     @property
-    def status(self) -> Json:
-        status: Json = self.workflow.setdefault("status", {})
+    def status(self) -> Object:
+        status: Object = self.workflow.setdefault("status", {})
         return status
 
     @property
-    def nodes(self) -> dict[str, Json]:
-        nodes: dict[str, Json] = self.status.setdefault("nodes", {})
+    def nodes(self) -> dict[str, Object]:
+        nodes: dict[str, Object] = self.status.setdefault("nodes", {})
         return nodes
 
     @property
@@ -107,16 +108,16 @@ class Run:
         """Request another reconciliation at `when`, unless an earlier one is already requested."""
         self.wake = min(self.wake or when, when)
 
-    def node(self, name: str) -> Json | None:
+    def node(self, name: str) -> Object | None:
         return self.nodes.get(node_id(self.name, name))
 
-    def add(self, name: str, kind: str, ref: Json, place: Place, phase: str, message: str = "") -> Json:
+    def add(self, name: str, kind: str, ref: Object, place: Place, phase: str, message: str = "") -> Object:
         """Create a node. `ref` contains the `template` or `templateRef` field of the step that the node runs."""
         boundary = self.nodes.get(place.boundary)
         display_name = name.removeprefix(boundary["name"]) if boundary else name
         if boundary and display_name.startswith("[") and "." in display_name:
             display_name = display_name.split(".", 1)[1]
-        node: Json = {
+        node: Object = {
             "id": node_id(self.name, name),
             "name": name,
             "displayName": display_name.removeprefix("."),
@@ -138,7 +139,7 @@ class Run:
         self.nodes[node["id"]] = node
         return node
 
-    def mark(self, node: Json, phase: str, message: str | None = None) -> Json:
+    def mark(self, node: Object, phase: str, message: str | None = None) -> Object:
         """Set a node's phase, and its message if one is given."""
         node["phase"] = phase
         if message is not None:
@@ -149,15 +150,15 @@ class Run:
             node["finishedAt"] = format_time(self.now)
         return node
 
-    def child(self, parent: Json, child: Json) -> None:
+    def child(self, parent: Object, child: Object) -> None:
         children = parent.setdefault("children", [])
         if child["id"] not in children:
             children.append(child["id"])
 
-    def children(self, node: Json) -> list[Json]:
+    def children(self, node: Object) -> list[Object]:
         return [self.nodes[key] for key in node.get("children") or [] if key in self.nodes]
 
-    def outbound(self, node: Json) -> list[Json]:
+    def outbound(self, node: Object) -> list[Object]:
         """Return the last nodes to run within `node`, which Argo calls its outbound nodes.
 
         They become the parents of the next step group.
@@ -172,11 +173,11 @@ class Run:
             end for last_node in last_nodes for end in ([last_node] if last_node is node else self.outbound(last_node))
         ] or [node]
 
-    def in_exit_handler(self, node: Json) -> bool:
+    def in_exit_handler(self, node: Object) -> bool:
         exit_name = f"{self.name}.onExit"
         return bool(node["name"] == exit_name or node["name"].startswith((f"{exit_name}[", f"{exit_name}(")))
 
-    def export(self, node: Json) -> None:
+    def export(self, node: Object) -> None:
         """Copy each output of `node` that has a `globalName` to the workflow's outputs."""
         for part in ("parameters", "artifacts"):
             for item in (node.get("outputs") or {}).get(part) or []:
@@ -190,7 +191,7 @@ class Run:
                 value: Any = published["value"] if part == "parameters" else published
                 self.globals[f"workflow.outputs.{part}.{published['name']}"] = value
 
-    def resolve(self, ref: Json, context: str) -> tuple[Json, str]:
+    def resolve(self, ref: Object, context: str) -> tuple[Object, str]:
         """Return the template that a step refers to, and the template's context (see `Place.context`).
 
         An external template is stored in the workflow's status on first use, so later edits do not affect the run.
@@ -241,7 +242,7 @@ class Run:
         if len(active) >= place.limit:
             raise ParallelismReached
 
-    def _active(self) -> list[Json]:
+    def _active(self) -> list[Object]:
         """Return the workflow's unfinished nodes, except for nodes that are waiting for a lock."""
         return [
             node
@@ -249,7 +250,7 @@ class Run:
             if not fulfilled(node) and "waiting" not in (node.get("synchronizationStatus") or {})
         ]
 
-    def failures(self) -> list[Json]:
+    def failures(self) -> list[Object]:
         """Return the failed nodes in the format of ``workflow.failures``."""
         keys = ("displayName", "message", "templateName", "phase", "finishedAt")
         return [

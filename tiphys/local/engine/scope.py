@@ -8,8 +8,9 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.timestamps import parse_time
-from tiphys.local.engine.model import SCHEDULED_TIME, Json, SpecError, any_int, fulfilled, text_of
+from tiphys.local.engine.model import SCHEDULED_TIME, SpecError, any_int, fulfilled, text_of
 from tiphys.local.engine.spec import Lookup, from_config_map
 from tiphys.local.engine.substitute import UnresolvedError, substitute
 
@@ -22,7 +23,9 @@ A parameter is a string and an artifact is a dict. The output of a skipped step 
 _PURE = re.compile(r"^\{\{\s*([^{}=][^{}]*?)\s*\}\}$")
 
 
-def workflow_variables(workflow: Json, spec: Json, values: Mapping[str, tuple[str, bool]], now: datetime) -> Variables:
+def workflow_variables(
+    workflow: Object, spec: Object, values: Mapping[str, tuple[str, bool]], now: datetime
+) -> Variables:
     """Return the ``workflow.*`` variables, except for ``workflow.status`` and ``workflow.failures``.
 
     Parameter values from the template can refer to variables such as ``{{workflow.name}}``. Values submitted by the
@@ -68,7 +71,7 @@ def workflow_variables(workflow: Json, spec: Json, values: Mapping[str, tuple[st
     return variables
 
 
-def template_variables(template: Json, inputs: Json) -> Variables:
+def template_variables(template: Object, inputs: Object) -> Variables:
     """Return the ``inputs.*`` and ``outputs.*`` variables of `template`."""
     variables: Variables = {}
     for item in inputs.get("parameters") or []:
@@ -91,7 +94,7 @@ def template_variables(template: Json, inputs: Json) -> Variables:
     return variables
 
 
-def step_variables(name: str, node: Json, template: Json | None) -> Variables:
+def step_variables(name: str, node: Object, template: Object | None) -> Variables:
     """Return the ``steps.<name>.*`` variables of a finished step.
 
     Args:
@@ -131,7 +134,7 @@ def reference(text: str) -> str | None:
     return match.group(1) if match else None
 
 
-def resolve_arguments(arguments: Json | None, variables: Mapping[str, Any]) -> Json:
+def resolve_arguments(arguments: Object | None, variables: Mapping[str, Any]) -> Object:
     """Return a step's arguments with all variables substituted.
 
     A skipped step's output is unset unless it has a default. An argument that consists only of a reference to such an
@@ -163,7 +166,7 @@ def resolve_arguments(arguments: Json | None, variables: Mapping[str, Any]) -> J
     return {"parameters": parameters, "artifacts": artifacts}
 
 
-def bind(template: Json, arguments: Json, variables: Mapping[str, Any], lookup: Lookup | None = None) -> Json:
+def bind(template: Object, arguments: Object, variables: Mapping[str, Any], lookup: Lookup | None = None) -> Object:
     """Return a node's inputs, taking each value from `arguments`, a ConfigMap or the input's default.
 
     Raises:
@@ -194,7 +197,7 @@ def bind(template: Json, arguments: Json, variables: Mapping[str, Any], lookup: 
         elif not item.get("optional"):
             reason = f": unable to resolve {location['missing']}" if "missing" in location else ""
             raise SpecError(f"inputs.artifacts.{item['name']} was not supplied{reason}")
-    inputs: Json = {}
+    inputs: Object = {}
     if parameters:
         inputs["parameters"] = parameters
     if artifacts:
@@ -202,7 +205,7 @@ def bind(template: Json, arguments: Json, variables: Mapping[str, Any], lookup: 
     return inputs
 
 
-def retry_variables(attempts: list[Json]) -> Variables:
+def retry_variables(attempts: list[Object]) -> Variables:
     """Compute `retries` and ``lastRetry.*`` from the attempts so far, for use in ``retryStrategy.expression``."""
     last = attempts[-1]
     has_ended = fulfilled(last) and last.get("finishedAt") and last.get("startedAt")

@@ -5,14 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from tiphys.local.engine.model import Json, SpecError, merged, text_of
+from steps.kube.client import Object
+from tiphys.local.engine.model import SpecError, merged, text_of
 from tiphys.local.engine.supported import check_spec, without_nulls
 
-Lookup = Callable[[str, str], Json | None]
+Lookup = Callable[[str, str], Object | None]
 """Function that finds a WorkflowTemplate, ClusterWorkflowTemplate or ConfigMap by kind and name."""
 
 
-def execution_spec(workflow: Json, lookup: Lookup) -> Json:
+def execution_spec(workflow: Object, lookup: Lookup) -> Object:
     """Return the effective spec, in which the Workflow's own fields override those of the referenced template.
 
     As in Argo, a submitted parameter replaces the template's entire parameter definition, including its enum.
@@ -20,7 +21,7 @@ def execution_spec(workflow: Json, lookup: Lookup) -> Json:
     Raises:
         SpecError: The template does not exist, or a field is not supported.
     """
-    spec: Json = workflow.get("spec") or {}
+    spec: Object = workflow.get("spec") or {}
     errors = check_spec(spec, "spec", complete="workflowTemplateRef" not in spec)
     if reference := spec.get("workflowTemplateRef"):
         template = find_template(reference, lookup)
@@ -43,23 +44,23 @@ def execution_spec(workflow: Json, lookup: Lookup) -> Json:
     return spec
 
 
-def find_template(reference: Json, lookup: Lookup) -> Json:
+def find_template(reference: Object, lookup: Lookup) -> Object:
     """Return the spec of the referenced WorkflowTemplate. Raise SpecError if the template does not exist."""
     kind = "ClusterWorkflowTemplate" if reference.get("clusterScope") else "WorkflowTemplate"
     template = lookup(kind, reference["name"])
     if template is None:
         raise SpecError(f"{kind} {reference['name']!r} not found. Apply it before submitting the workflow.")
-    spec: Json = template.get("spec") or {}
+    spec: Object = template.get("spec") or {}
     return spec
 
 
-def _merge_by_name(base: list[Json] | None, overrides: list[Json] | None) -> list[Json]:
+def _merge_by_name(base: list[Object] | None, overrides: list[Object] | None) -> list[Object]:
     items = {item["name"]: item for item in base or []}
     items.update({item["name"]: item for item in overrides or []})
     return list(items.values())
 
 
-def merge_arguments(base: Json | None, overrides: Json | None) -> Json:
+def merge_arguments(base: Object | None, overrides: Object | None) -> Object:
     """Merge two sets of arguments by name. Items in `overrides` take precedence over those in `base`."""
     arguments = {}
     for part in ("parameters", "artifacts"):
@@ -68,7 +69,7 @@ def merge_arguments(base: Json | None, overrides: Json | None) -> Json:
     return arguments
 
 
-def parameter_values(spec: Json, submitted: Mapping[str, Any], lookup: Lookup) -> dict[str, tuple[str, bool]]:
+def parameter_values(spec: Object, submitted: Mapping[str, Any], lookup: Lookup) -> dict[str, tuple[str, bool]]:
     """Return a (value, flag) pair for each workflow parameter.
 
     The flag is true if the value came from the WorkflowTemplate, and false if the caller submitted it.
@@ -94,7 +95,7 @@ def parameter_values(spec: Json, submitted: Mapping[str, Any], lookup: Lookup) -
     return values
 
 
-def from_config_map(reference: Json, source: Json, lookup: Lookup) -> str:
+def from_config_map(reference: Object, source: Object, lookup: Lookup) -> str:
     data = (lookup("ConfigMap", reference["name"]) or {}).get("data") or {}
     if reference["key"] in data:
         return text_of(data[reference["key"]])

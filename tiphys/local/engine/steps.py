@@ -5,21 +5,24 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.engine.expression import evaluate
 from tiphys.local.engine.functions import to_text
 from tiphys.local.engine.loops import expand
-from tiphys.local.engine.model import Json, SpecError, failed, fulfilled, text_of
+from tiphys.local.engine.model import SpecError, failed, fulfilled, text_of
 from tiphys.local.engine.run import NodeError, ParallelismReached, Place, Run
 from tiphys.local.engine.scope import Variables, reference, resolve_arguments, step_variables
 from tiphys.local.engine.substitute import UnresolvedError, substitute
 from tiphys.local.engine.tokens import ExpressionError
 from tiphys.local.engine.when import should_execute
 
-Executor = Callable[[Run, str, Json, Place, Json], Json]
+Executor = Callable[[Run, str, Object, Place, Object], Object]
 """A function that advances one step's node, with the signature of :func:`tiphys.local.engine.execute.execute`."""
 
 
-def advance_steps(run: Run, node: Json, template: Json, inner: Place, variables: Variables, execute: Executor) -> Json:
+def advance_steps(
+    run: Run, node: Object, template: Object, inner: Place, variables: Variables, execute: Executor
+) -> Object:
     """Advance a Steps node and return it.
 
     Args:
@@ -54,7 +57,7 @@ def advance_steps(run: Run, node: Json, template: Json, inner: Place, variables:
     return run.mark(node, "Succeeded")
 
 
-def _published_variables(run: Run, child_name: str, step: Json, inner: Place) -> Variables:
+def _published_variables(run: Run, child_name: str, step: Object, inner: Place) -> Variables:
     """Return the variables that a finished step provides to later steps."""
     child = run.node(child_name)
     if child is None:
@@ -71,7 +74,9 @@ def _published_variables(run: Run, child_name: str, step: Json, inner: Place) ->
     return step_variables(step["name"], result, template)
 
 
-def _execute_group(run: Run, group: Json, steps: list[Json], inner: Place, scope: Variables, execute: Executor) -> None:
+def _execute_group(
+    run: Run, group: Object, steps: list[Object], inner: Place, scope: Variables, execute: Executor
+) -> None:
     """Advance every step in a group, and complete the group when all of its steps have finished."""
     waiting = False
     try:
@@ -94,7 +99,7 @@ def _execute_group(run: Run, group: Json, steps: list[Json], inner: Place, scope
                 skipped = run.add(name, "Skipped", step, inner, "Skipped", f"when '{when}' evaluated false")
                 run.child(group, skipped)
                 continue
-            ref: Json = {key: substitute(step[key], scope) for key in ("template", "templateRef") if key in step}
+            ref: Object = {key: substitute(step[key], scope) for key in ("template", "templateRef") if key in step}
             arguments = resolve_arguments(step.get("arguments"), step_scope)
         except (UnresolvedError, ExpressionError) as error:
             if child is None:
@@ -122,14 +127,14 @@ def _execute_group(run: Run, group: Json, steps: list[Json], inner: Place, scope
     run.mark(group, "Succeeded")
 
 
-def _outputs(template: Json, scope: Mapping[str, Any]) -> Json:
+def _outputs(template: Object, scope: Mapping[str, Any]) -> Object:
     """Return the outputs of a finished Steps template.
 
     Raises:
         SpecError, UnresolvedError, ExpressionError: An output cannot be resolved.
     """
     declared = template.get("outputs") or {}
-    outputs: Json = {}
+    outputs: Object = {}
     for item in declared.get("parameters") or []:
         declaration = {key: item[key] for key in ("name", "globalName", "description") if key in item}
         outputs.setdefault("parameters", []).append({**declaration, "value": _output_value(item, scope)})
@@ -145,7 +150,7 @@ def _outputs(template: Json, scope: Mapping[str, Any]) -> Json:
     return outputs
 
 
-def _output_value(item: Json, scope: Mapping[str, Any]) -> str:
+def _output_value(item: Object, scope: Mapping[str, Any]) -> str:
     source = item["valueFrom"]
     value: Any = None
     problem = f"outputs.parameters.{item['name']}: valueFrom must specify a parameter or an expression"

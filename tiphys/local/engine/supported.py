@@ -5,9 +5,8 @@ from __future__ import annotations
 import json
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.engine.substitute import references
-
-Json = dict[str, Any]
 
 IGNORED = {
     "archiveLogs",
@@ -200,7 +199,7 @@ def _check_fields(value: Any, schema: Any, path: str) -> list[str]:
     return errors
 
 
-def check_spec(spec: Json, path: str = "spec", complete: bool = True) -> list[str]:
+def check_spec(spec: Object, path: str = "spec", complete: bool = True) -> list[str]:
     """Return an error message, prefixed with the field path, for each invalid or unsupported field in a spec.
 
     Args:
@@ -242,7 +241,7 @@ def _check_patch(patch: str | None, path: str) -> list[str]:
     ]
 
 
-def _check_template(template: Json, path: str) -> list[str]:
+def _check_template(template: Object, path: str) -> list[str]:
     kinds = [kind for kind in _KINDS if kind in template]
     errors = []
     if len(kinds) != 1:
@@ -278,7 +277,7 @@ def _check_template(template: Json, path: str) -> list[str]:
     return errors
 
 
-def check(manifest: Json) -> list[str]:
+def check(manifest: Object) -> list[str]:
     """Return an error message for each unsupported field in a Workflow, WorkflowTemplate or CronWorkflow.
 
     Each message starts with the field's path, as in ``spec.templates[2].dag: not supported by the local engine``. For

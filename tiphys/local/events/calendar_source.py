@@ -19,11 +19,12 @@ from collections import defaultdict
 from datetime import UTC, datetime, timedelta
 from functools import partial
 
+from steps.kube.client import Object
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists, ApiError, NotFound
 from tiphys.local.api.informer import key_of
 from tiphys.local.events.calendar import parse_go_time
-from tiphys.local.events.routes import CalendarEndpoint, Directory, Object
+from tiphys.local.events.routes import CalendarEndpoint, Directory
 from tiphys.local.events.store import CalendarEvent, PendingWorkflow, Store, StoreError
 from tiphys.local.events.triggers import EventRefused, trigger_workflows
 from tiphys.local.events.worker import Worker

@@ -9,10 +9,11 @@ from __future__ import annotations
 import asyncio
 import logging
 
+from steps.kube.client import Object
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
 from tiphys.local.api.informer import Informer, Key, key_of
-from tiphys.local.events.routes import Directory, Object, Watch
+from tiphys.local.events.routes import Directory, Watch
 from tiphys.local.events.store import Store, StoreError
 from tiphys.local.events.triggers import EventIgnored, EventRefused, trigger_patches, trigger_workflows
 from tiphys.local.events.worker import Worker

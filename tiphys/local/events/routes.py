@@ -8,8 +8,8 @@ import binascii
 import logging
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import NotFound
 from tiphys.local.api.informer import Informer, key_of
@@ -18,7 +18,6 @@ from tiphys.local.events.check import check
 
 log = logging.getLogger(__name__)
 
-Object = dict[str, Any]
 DEFAULT_LIMIT = 1024 * 1024
 """Default for ``maxPayloadSize`` in bytes, the same as in Argo Events."""
 

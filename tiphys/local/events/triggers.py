@@ -12,11 +12,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.events.check import environment
 from tiphys.local.events.lua import ScriptError, run
 from tiphys.local.events.paths import PathError, as_text, look_up, set_value
-
-Object = dict[str, Any]
 
 
 class EventRefused(Exception):

@@ -7,11 +7,11 @@ import logging
 import shutil
 import signal
 import time
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.errors import ApiError
 from tiphys.local.kubelet import probes
 from tiphys.local.kubelet.commands import run_command
@@ -53,8 +53,8 @@ class PodView:
     """
 
     home: Path
-    pod: Callable[[], dict[str, Any]]
-    prepare: Callable[[Mapping[str, Any], str], Awaitable[Launch]]
+    pod: Callable[[], Object]
+    prepare: Callable[[Object, str], Awaitable[Launch]]
     changed: Callable[[], None]
     event: Callable[[str, str, str], None]
 
@@ -67,7 +67,7 @@ class Container:
         record: The persistent record of the container's runs.
     """
 
-    def __init__(self, view: PodView, spec: Mapping[str, Any], policy: str, init: bool = False):
+    def __init__(self, view: PodView, spec: Object, policy: str, init: bool = False):
         pod = view.pod()
         self.name: str = spec["name"]
         self.record = ContainerRecord.load(view.home / "pods" / pod["metadata"]["uid"] / self.name)
@@ -81,15 +81,15 @@ class Container:
         # `_killer` is the task that stops the container after a failed probe.
         # The probe task cannot stop the container itself, because stopping the container cancels the probe task.
         self._killer: asyncio.Task[None] | None = None
-        self.state: dict[str, Any] = {
+        self.state: Object = {
             "waiting": {"reason": "PodInitializing" if pod["spec"].get("initContainers") else "ContainerCreating"}
         }
         if self.record.terminated:
             self.state = {"terminated": self.record.terminated}
             self.ready = init and self.record.terminated["exitCode"] == 0
 
-    def status(self) -> dict[str, Any]:
-        status: dict[str, Any] = {
+    def status(self) -> Object:
+        status: Object = {
             "name": self.name,
             "image": self._spec.get("image", ""),
             "imageID": self._spec.get("image", "") if self.record.container_id else "",
@@ -295,7 +295,7 @@ class Container:
         # Like Kubernetes, give the process two seconds to handle SIGTERM if the preStop hook used up the grace period.
         deadline.at = max(deadline.at, time.monotonic() + 2.0) if not deadline.left() else deadline.at
 
-    async def _run_hook(self, hook: Mapping[str, Any], seconds: float) -> str:
+    async def _run_hook(self, hook: Object, seconds: float) -> str:
         """Run a preStop hook. Return an error message, or an empty string on success."""
         if "sleep" in hook:
             await asyncio.sleep(float(hook["sleep"]["seconds"]))

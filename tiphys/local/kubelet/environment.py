@@ -8,11 +8,10 @@ from __future__ import annotations
 import base64
 import re
 from collections.abc import Iterable, Mapping
-from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.process.launch import LaunchError
 
-Object = Mapping[str, Any]
 Reference = tuple[str, str]
 """A resource type (``configmaps`` or ``secrets``) and an object name."""
 

@@ -6,10 +6,9 @@ import asyncio
 import logging
 import shutil
 import time
-from collections.abc import Mapping
 from contextlib import suppress
-from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError, NotFound, Unreachable
 from tiphys.local.kubelet import images
@@ -39,7 +38,7 @@ FINISHED = ("Succeeded", "Failed")
 class PodWorker:
     """Runs one pod from the time it is bound to a node until its Pod object is removed."""
 
-    def __init__(self, kube: Kube, settings: Settings, addresses: Addresses, pod: dict[str, Any]):
+    def __init__(self, kube: Kube, settings: Settings, addresses: Addresses, pod: Object):
         meta = pod["metadata"]
         self.uid: str = meta["uid"]
         self.key = (meta["namespace"], meta["name"])
@@ -56,7 +55,7 @@ class PodWorker:
         self._final_phase: str | None = None
         self._events: set[asyncio.Task[None]] = set()
         self._inputs = asyncio.Lock()
-        self._fetched: dict[Reference, dict[str, Any]] = {}
+        self._fetched: dict[Reference, Object] = {}
         self._already_finished = (pod.get("status") or {}).get("phase") in FINISHED
         (self._folder / "root").mkdir(parents=True, exist_ok=True, mode=0o700)
         self.file = PodRecord.load(self._folder, pod)
@@ -71,7 +70,7 @@ class PodWorker:
         self._init = [Container(view, item, init_policy, init=True) for item in spec.get("initContainers") or []]
         self._main = [Container(view, item, policy) for item in spec["containers"]]
 
-    def update(self, pod: dict[str, Any]) -> None:
+    def update(self, pod: Object) -> None:
         self._writer.observe(pod)
         self._changed.set()
         if pod["metadata"].get("deletionTimestamp"):
@@ -182,7 +181,7 @@ class PodWorker:
                 with suppress(asyncio.CancelledError):
                     await run_task
 
-    async def _prepare(self, spec: Mapping[str, Any], container_id: str) -> Launch:
+    async def _prepare(self, spec: Object, container_id: str) -> Launch:
         """Set up a container's volumes and environment, and return its launch settings."""
         pod = self._pod()
         check_container(spec)
@@ -199,8 +198,8 @@ class PodWorker:
         marker = {CONTAINER_VARIABLE: container_id}
         return Launch(list(program.argv), {**base, **program.env, **env, **marker}, program.cwd or root, program.note)
 
-    async def _fetch(self, required: set[Reference]) -> dict[Reference, dict[str, Any]]:
-        async def fetch_one(reference: Reference) -> dict[str, Any] | None:
+    async def _fetch(self, required: set[Reference]) -> dict[Reference, Object]:
+        async def fetch_one(reference: Reference) -> Object | None:
             cached = self._fetched.get(reference)
             try:
                 async with asyncio.timeout(CACHED_SECONDS if cached else None):
@@ -252,13 +251,13 @@ class PodWorker:
     def _grace(self) -> float:
         return float(self._writer.pod["spec"].get("terminationGracePeriodSeconds", 30))
 
-    def _assign_address(self, pod: dict[str, Any]) -> None:
+    def _assign_address(self, pod: Object) -> None:
         address = self.file.address or (pod.get("status") or {}).get("podIP")
         if not (address and self._addresses.claim(address, self.uid)):
             address = self._addresses.allocate(self._node, self.uid)
         self.file.keep_address(address)
 
-    def _pod(self) -> dict[str, Any]:
+    def _pod(self) -> Object:
         """Return the Pod object with its pod and host IPs filled in, even if they have not been published yet."""
         pod = self._writer.pod
         status = (pod.get("status") or {}) | {"podIP": self.file.address, "hostIP": self._host}
@@ -269,7 +268,7 @@ class PodWorker:
         main = [container.status() for container in self._main]
         return phase(self._writer.pod["spec"], init, main, self._stopped)
 
-    def _build_status(self, pod: dict[str, Any]) -> dict[str, Any]:
+    def _build_status(self, pod: Object) -> Object:
         if self._already_finished:
             return dict(pod.get("status") or {})
         init = [container.status() for container in self._init]

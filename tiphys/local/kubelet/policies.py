@@ -10,8 +10,8 @@ import asyncio
 import logging
 from collections.abc import Collection
 from contextlib import suppress
-from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
 from tiphys.local.api.informer import Informer, key_of
@@ -21,7 +21,6 @@ from tiphys.local.process.settings import Settings
 
 log = logging.getLogger(__name__)
 
-Object = dict[str, Any]
 ANNOTATION = "tiphys.dev/network-policies"
 """Pod annotation that explains why the pod cannot be isolated. The `partition` drill checks for it before starting."""
 

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any
 
 import aiohttp
 
+from steps.kube.client import Object
 from tiphys.local.kubelet import partition, tcp_md5
 from tiphys.local.kubelet.commands import run_command
 from tiphys.local.process.launch import Launch, LaunchError
 
-Object = Mapping[str, Any]
 Exec = Callable[[list[str]], Launch]
 
 

@@ -5,13 +5,13 @@ Conditions owned by other components, such as readiness gates and the scheduler'
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.timestamps import format_time
 
-Object = Mapping[str, Any]
 OWN_CONDITIONS = ("PodScheduled", "Initialized", "ContainersReady", "Ready")
 
 

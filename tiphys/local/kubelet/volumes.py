@@ -11,7 +11,8 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-from tiphys.local.kubelet.environment import Object, Reference, contents, field_value
+from steps.kube.client import Object
+from tiphys.local.kubelet.environment import Reference, contents, field_value
 from tiphys.local.process.launch import LaunchError
 from tiphys.local.process.settings import POD_VOLUMES, Settings
 

@@ -5,11 +5,10 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.errors import ApiError
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.backup_spec import parse_init
@@ -84,7 +83,7 @@ class ClusterController:
                 task.cancel()
             self._prober.close()
 
-    async def _reconcile(self, cluster: Mapping[str, Any]) -> float:
+    async def _reconcile(self, cluster: Object) -> float:
         """Reconcile the cluster once and return the number of seconds until the next reconcile."""
         context, kube = self._context, self._context.kube
         deleting = bool(cluster["metadata"].get("deletionTimestamp"))
@@ -143,11 +142,11 @@ class ClusterController:
         idle = complete and not context.tasks and not context.registrations.pending
         return POLL_SECONDS if idle else BUSY_POLL_SECONDS
 
-    async def _allow_deletion(self, cluster: Mapping[str, Any]) -> None:
+    async def _allow_deletion(self, cluster: Object) -> None:
         finalizers = names.FINALIZER_CLUSTER, names.FINALIZER_KOPF
         await remove_finalizers(self._context.kube, "innodbclusters", cluster, *finalizers)
 
-    async def _ensure_objects(self, cluster: Mapping[str, Any], spec: ClusterSpec) -> None:
+    async def _ensure_objects(self, cluster: Object, spec: ClusterSpec) -> None:
         """Create the cluster's missing objects. This runs when the spec changes, and otherwise every 15 s."""
         key = repr((spec, cluster["metadata"].get("generation")))
         if self._ensured and self._ensured[0] == key and time.monotonic() - self._ensured[1] < 15:
@@ -158,7 +157,7 @@ class ClusterController:
         await ensure.ensure_objects(context.kube, spec, context.shared.pace.pre_stop_seconds)
         self._ensured = (key, time.monotonic())
 
-    async def _read_members(self, pods: list[dict[str, Any]]) -> list[Member]:
+    async def _read_members(self, pods: list[Object]) -> list[Member]:
         unprobed = [from_pod(pod, None, going_since(pod)) for pod in pods]
         # Query only the servers that the sidecar has configured, because the sidecar creates the operator's account.
         addresses = {m.uid: m.address for m in unprobed if m.address and m.running and m.configured}
@@ -167,9 +166,7 @@ class ClusterController:
         views = await self._prober.ask_all(addresses, await self._context.admin_account())
         return [from_pod(pod, views.get(m.uid), m.deleting) for pod, m in zip(pods, unprobed, strict=True)]
 
-    async def _add_finalizers(
-        self, cluster: Mapping[str, Any], pods: list[dict[str, Any]], members: list[Member]
-    ) -> None:
+    async def _add_finalizers(self, cluster: Object, pods: list[Object], members: list[Member]) -> None:
         """Add finalizers to the cluster and its new pods, so that their deletion waits for the operator."""
         kube = self._context.kube
         for pod, member in zip(pods, members, strict=True):

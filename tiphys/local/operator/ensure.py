@@ -5,11 +5,11 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists, NotFound
 from tiphys.local.innodbcluster.spec import ClusterSpec
 from tiphys.local.operator import objects
-from tiphys.local.operator.objects import Object
 from tiphys.local.operator.workloads import router_deployment, stateful_set
 
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 import json
 import logging
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.spec import ClusterSpec
 from tiphys.local.innodbcluster.sql import SqlError
@@ -21,7 +22,6 @@ from tiphys.local.operator.rejoin import STUCK_TEXT
 
 log = logging.getLogger(__name__)
 
-Object = Mapping[str, Any]
 
 END_GROUP = "end-group"
 """Key in `ClusterContext.tasks` for the task that stops a stuck replication group."""

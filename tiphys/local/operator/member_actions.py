@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from functools import partial
-from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.innodbcluster import names
 from tiphys.local.operator import group
 from tiphys.local.operator.abandoned_pods import AbandonedPods
@@ -15,8 +15,6 @@ from tiphys.local.operator.diagnose import Diagnosis
 from tiphys.local.operator.group_recovery import END_GROUP
 from tiphys.local.operator.member import Member
 from tiphys.local.operator.publish import add_finalizer, remove_finalizers
-
-Object = Mapping[str, Any]
 
 
 class MemberActions:

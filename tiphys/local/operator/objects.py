@@ -7,11 +7,10 @@ import secrets
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.accounts import generated_name
 from tiphys.local.innodbcluster.spec import ClusterSpec
-
-Object = dict[str, Any]
 
 
 def owned(

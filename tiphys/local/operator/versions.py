@@ -14,6 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import NotFound
 from tiphys.local.innodbcluster import names
@@ -21,7 +22,6 @@ from tiphys.local.innodbcluster.spec import ClusterSpec, InvalidSpec, recorded_v
 from tiphys.local.mysql.installation import MySQLUnavailable
 from tiphys.local.mysql.versions import TESTED, default_version, installed
 from tiphys.local.operator import objects
-from tiphys.local.operator.objects import Object
 from tiphys.local.operator.workloads import router_deployment, stateful_set
 
 OLDEST = (8, 0, 27)

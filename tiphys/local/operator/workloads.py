@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.spec import ClusterSpec, merged
-from tiphys.local.operator.objects import Object, app_labels, owned, router_labels, server_labels
+from tiphys.local.operator.objects import app_labels, owned, router_labels, server_labels
 from tiphys.local.operator.pod_overrides import override_images
 
 GRACE_SECONDS = 120

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
+from steps.kube.client import Object
 
-Object = Mapping[str, Any]
 Address = tuple[str, int]
 """IP address and TCP port."""
 
