@@ -20,7 +20,7 @@ from waiting import eventually_async
 
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import NotFound
-from tiphys.local.api.secrets import decode_secret
+from tiphys.local.api.objects import decode_secret
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.metadata import SCHEMA

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
 from steps.binlogs.archive import Extent
@@ -13,6 +13,7 @@ from steps.dumps.catalog import Backup, Catalog
 from steps.s3.bucket import Bucket
 from tiphys.binlogs.reading import read_extents
 from tiphys.binlogs.text import wrap
+from tiphys.local.api.timestamps import format_time
 from tiphys.runs.backups import age
 
 SILENT_SECONDS = 60.0
@@ -41,7 +42,7 @@ def span_values(span: Span | None) -> dict[str, Any] | None:
 
 def span_text(span: Span) -> str:
     """Format a recoverable period in whole seconds. Its start and end are both valid values for `until`."""
-    return f"{_time(span.begin)} to {_time(span.end)}{' (gap)' if span.gap else ''}"
+    return f"{format_time(span.begin)} to {format_time(span.end)}{' (gap)' if span.gap else ''}"
 
 
 def history_values(extent: Extent, catalog: Catalog, *, newest: bool) -> dict[str, Any]:
@@ -117,7 +118,3 @@ def _gaps(extent: Extent) -> list[Gap]:
 
 def _gap_values(gap: Gap) -> dict[str, str]:
     return {"gtids": str(gap.gtids), "after": iso(gap.after), "found": iso(gap.found)}
-
-
-def _time(time: datetime) -> str:
-    return f"{time.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"

@@ -5,7 +5,6 @@ Credentials are never printed, and never read from the command line, where other
 
 from __future__ import annotations
 
-import base64
 import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -18,6 +17,7 @@ from steps.s3.settings import Settings
 from tiphys.install import applyset, artifacts
 from tiphys.install.kube import Kube, display_name
 from tiphys.install.plan import GIVEN
+from tiphys.local.api.objects import opaque_secret
 from tiphys.rendering import as_yaml
 from tiphys.runs.errors import ToolError
 from tiphys.runs.s3 import TIMEOUT_SECONDS
@@ -113,13 +113,8 @@ def keys(source: str, environment: Mapping[str, str], stdin: str) -> dict[str, s
 
 
 def _secret(name: str, data: Mapping[str, str]) -> Object:
-    return {
-        "apiVersion": "v1",
-        "kind": "Secret",
-        "metadata": {"name": name, "labels": {"app.kubernetes.io/part-of": "tiphys"}, "annotations": {GIVEN: "true"}},
-        "type": "Opaque",
-        "data": {key: base64.b64encode(value.encode()).decode() for key, value in data.items()},
-    }
+    metadata = {"name": name, "labels": {"app.kubernetes.io/part-of": "tiphys"}, "annotations": {GIVEN: "true"}}
+    return opaque_secret(metadata, data)
 
 
 def webhook_secret() -> Object:

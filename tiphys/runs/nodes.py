@@ -196,7 +196,7 @@ def seconds_of(workflow: Object, now: datetime | None = None) -> float | None:
 
 def parse_time(text: str | None) -> datetime | None:
     """Parse a Kubernetes timestamp. Return None for an empty value."""
-    return datetime.fromisoformat(text.replace("Z", "+00:00")) if text else None
+    return datetime.fromisoformat(text) if text else None
 
 
 def format_duration(seconds: float | None) -> str:

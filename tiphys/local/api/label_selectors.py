@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from steps.kube.client import Object
+from steps.kube.scheduling import selector_matches
 
 
 def selects(selector: Object | None, labels: Mapping[str, str]) -> bool:
@@ -24,21 +25,7 @@ def requirement_met(requirement: Object, labels: Mapping[str, str]) -> bool:
     Raises:
         ValueError: The requirement has an unknown operator.
     """
-    key, operator, values = requirement["key"], requirement["operator"], requirement.get("values") or []
-    value = labels.get(key)
-    match operator:
-        case "In":
-            return value in values
-        case "NotIn":
-            return value not in values
-        case "Exists":
-            return value is not None
-        case "DoesNotExist":
-            return value is None
-        case "Gt" | "Lt":
-            try:
-                actual, limit = int(value or ""), int(values[0])
-            except (ValueError, IndexError):
-                return False
-            return actual > limit if operator == "Gt" else actual < limit
-    raise ValueError(f"unknown operator {operator!r} in the selector requirement for {key!r}")
+    key, operator = requirement["key"], requirement["operator"]
+    if operator not in ("In", "NotIn", "Exists", "DoesNotExist", "Gt", "Lt"):
+        raise ValueError(f"unknown operator {operator!r} in the selector requirement for {key!r}")
+    return selector_matches({"matchExpressions": [requirement]}, labels)

@@ -17,8 +17,8 @@ from typing import Any
 from steps.polling import poll
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
+from tiphys.local.api.objects import decode_secret
 from tiphys.local.api.s3_client import s3_client
-from tiphys.local.api.secrets import decode_secret
 from tiphys.local.process.settings import NAMESPACE
 
 log = logging.getLogger(__name__)

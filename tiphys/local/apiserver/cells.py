@@ -6,6 +6,7 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
+from tiphys.local.api.objects import condition
 from tiphys.local.apiserver.selectors import selector_text
 
 
@@ -106,14 +107,12 @@ def _pod_restarts(obj: dict[str, Any]) -> str:
 
 def _pod_gates(obj: dict[str, Any]) -> str:
     gates = [gate["conditionType"] for gate in obj["spec"].get("readinessGates") or []]
-    conditions = (obj.get("status") or {}).get("conditions") or []
-    satisfied = {condition["type"] for condition in conditions if condition.get("status") == "True"}
-    return f"{sum(gate in satisfied for gate in gates)}/{len(gates)}" if gates else "<none>"
+    satisfied = sum(condition(obj, gate).get("status") == "True" for gate in gates)
+    return f"{satisfied}/{len(gates)}" if gates else "<none>"
 
 
 def _node_status(obj: dict[str, Any]) -> str:
-    conditions = (obj.get("status") or {}).get("conditions") or []
-    ready = next((item.get("status") for item in conditions if item.get("type") == "Ready"), None)
+    ready = condition(obj, "Ready").get("status")
     state = {"True": "Ready", None: "Unknown"}.get(ready, "NotReady")
     return f"{state},SchedulingDisabled" if (obj.get("spec") or {}).get("unschedulable") else state
 

@@ -8,6 +8,7 @@ from typing import Any
 from aiohttp import web
 
 from tiphys.local.api.errors import ApiError
+from tiphys.local.api.objects import is_ready
 from tiphys.local.api.registry import by_plural
 from tiphys.local.api.timestamps import now
 from tiphys.local.apiserver.errors import Cause, bad_request, conflict, not_allowed, not_found, too_many_requests
@@ -85,8 +86,7 @@ def _consumes_budget(pod: dict[str, Any], budget: dict[str, Any]) -> bool:
     `AlwaysAllow`, no disruption is used. With `IfHealthyBudget` (the default), a disruption is used only if the budget
     has too few healthy pods.
     """
-    conditions = (pod.get("status") or {}).get("conditions") or []
-    if any(item.get("type") == "Ready" and item.get("status") == "True" for item in conditions):
+    if is_ready(pod):
         return True
     if (budget.get("spec") or {}).get("unhealthyPodEvictionPolicy") == "AlwaysAllow":
         return False

@@ -6,7 +6,7 @@ import re
 import uuid
 from typing import Any
 
-from tiphys.local.api.object_meta import random_suffix
+from tiphys.local.api.objects import random_suffix
 from tiphys.local.api.registry import Kind, by_kind
 from tiphys.local.api.timestamps import now
 from tiphys.local.apiserver.errors import Cause, bad, conflict, forbidden_field, invalid, required

@@ -21,7 +21,7 @@ from steps.dumps import server_schema
 from steps.dumps.server_schema import Selection
 from steps.errors import StepError
 from steps.log import set_step
-from steps.mysql.connection import SERVER_PORT, Credentials
+from steps.mysql.connection import SERVER_PORT, Credentials, unquoted
 from steps.s3.bucket import Bucket
 from steps.termination import skip_collection_at_exit
 from tiphys.local.api.timestamps import now
@@ -51,7 +51,7 @@ _IDENTIFIER = r"`(?:[^`]|``)*`|[^.`]+"
 
 
 def _unquote(part: str) -> str:
-    return part[1:-1].replace("``", "`") if part.startswith("`") else part
+    return unquoted(part) if part.startswith("`") else part
 
 
 class NoSource(Exception):

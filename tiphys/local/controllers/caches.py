@@ -1,14 +1,17 @@
-"""The informers that all controllers share."""
+"""The informers that all controllers share, and the controllers' base class."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
+from abc import ABC, abstractmethod
+from contextlib import suppress
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import Conflict, NotFound
-from tiphys.local.api.informer import Informer, WorkQueue
+from tiphys.local.api.informer import Informer, Key, WorkQueue, key_of, reconcile_loop
 
 log = logging.getLogger(__name__)
 
@@ -51,20 +54,30 @@ class Caches:
         for informer in self._informers.values():
             await informer.synced()
 
-    async def delete_pod(self, pod: dict[str, Any], reason: str) -> None:
-        """Delete a pod by UID. Do nothing if it has already been deleted or replaced."""
-        meta = pod["metadata"]
+    async def delete(self, resource: str, obj: Object) -> bool:
+        """Delete an object by UID. Return False if it has already been deleted or replaced."""
+        meta = obj["metadata"]
         try:
-            await self.kube.delete("pods", meta["name"], meta["namespace"], uid=meta["uid"])
+            await self.kube.delete(resource, meta["name"], meta["namespace"], uid=meta["uid"])
         except (NotFound, Conflict):
-            return
-        log.info("pod-deleted", extra={"pod": meta["name"], "why": reason})
+            return False
+        return True
+
+    async def delete_pod(self, pod: Object, reason: str) -> bool:
+        """Like `delete`, but also log the reason."""
+        if deleted := await self.delete("pods", pod):
+            log.info("pod-deleted", extra={"pod": pod["metadata"]["name"], "why": reason})
+        return deleted
+
+    async def write_status(self, resource: str, obj: Object, status: Object) -> None:
+        """Replace an object's status if it has changed. If the cache is stale, the next watch event causes a retry."""
+        if status != (obj.get("status") or {}):
+            with suppress(Conflict, NotFound):
+                await self.kube.replace(resource, {**obj, "status": status}, subresource="status")
 
     def enqueue_own(self, resource: str, queue: WorkQueue) -> None:
         """Enqueue an object's key whenever an object of type `resource` changes."""
-        self[resource].on_change(
-            lambda _, obj: queue.add((obj["metadata"].get("namespace", ""), obj["metadata"]["name"]))
-        )
+        self[resource].on_change(lambda _, obj: queue.add(key_of(obj)))
 
     def enqueue_controllers(self, resource: str, kind: str, queue: WorkQueue) -> None:
         """Enqueue an object of type `kind` whenever a `resource` object that it controls changes."""
@@ -75,3 +88,19 @@ class Caches:
                     queue.add((obj["metadata"]["namespace"], owner["name"]))
 
         self[resource].on_change(changed)
+
+
+class ResourceController(ABC):
+    """A controller that reconciles each object of `resource` when it changes."""
+
+    def __init__(self, caches: Caches, resource: str):
+        self._caches = caches
+        self._queue = WorkQueue()
+        caches.enqueue_own(resource, self._queue)
+
+    async def run(self) -> None:
+        await reconcile_loop(self._queue, self._reconcile)
+
+    @abstractmethod
+    async def _reconcile(self, key: Key) -> float | None:
+        """Reconcile one object. Return the seconds after which to do so again, or None."""

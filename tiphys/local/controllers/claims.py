@@ -8,9 +8,8 @@ import shutil
 from typing import Any
 
 from tiphys.local.api.errors import NotFound
-from tiphys.local.api.informer import WorkQueue, reconcile_loop
-from tiphys.local.controllers.caches import Caches
-from tiphys.local.controllers.podstate import is_deleted, is_finished
+from tiphys.local.api.objects import is_deleted, is_finished
+from tiphys.local.controllers.caches import Caches, ResourceController
 from tiphys.local.process.settings import Settings
 
 log = logging.getLogger(__name__)
@@ -24,17 +23,13 @@ def claims_of(pod: dict[str, Any]) -> list[str]:
     return [volume["persistentVolumeClaim"]["claimName"] for volume in volumes if "persistentVolumeClaim" in volume]
 
 
-class ClaimController:
+class ClaimController(ResourceController):
     """Provisions the directory ``<home>/volumes/<namespace>/<claim>`` for each claim."""
 
     def __init__(self, caches: Caches, settings: Settings):
-        self._caches, self._settings = caches, settings
-        self._queue = WorkQueue()
-        caches.enqueue_own("persistentvolumeclaims", self._queue)
+        super().__init__(caches, "persistentvolumeclaims")
+        self._settings = settings
         caches["pods"].on_change(self._pod_changed)
-
-    async def run(self) -> None:
-        await reconcile_loop(self._queue, self._reconcile)
 
     def _pod_changed(self, change: str, pod: dict[str, Any]) -> None:
         if change == "DELETED" or is_finished(pod):

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from tiphys.local.api.errors import AlreadyExists, Conflict, NotFound
-from tiphys.local.api.informer import WorkQueue, reconcile_loop
-from tiphys.local.controllers.caches import Caches
+from tiphys.local.api.objects import is_deleted, owned_by, owner_reference, with_condition
+from tiphys.local.controllers.caches import Caches, ResourceController
 from tiphys.local.controllers.deployment_plan import (
     REVISION,
     Scale,
@@ -17,7 +17,6 @@ from tiphys.local.controllers.deployment_plan import (
     revision_of,
     surge_and_unavailable,
 )
-from tiphys.local.controllers.podstate import is_deleted, owned_by, owner_reference, with_condition
 
 
 def status(deployment: dict[str, Any], new: dict[str, Any] | None, sets: list[dict[str, Any]]) -> dict[str, Any]:
@@ -52,15 +51,10 @@ def status(deployment: dict[str, Any], new: dict[str, Any] | None, sets: list[di
     }
 
 
-class DeploymentController:
+class DeploymentController(ResourceController):
     def __init__(self, caches: Caches):
-        self._caches = caches
-        self._queue = WorkQueue()
-        caches.enqueue_own("deployments", self._queue)
+        super().__init__(caches, "deployments")
         caches.enqueue_controllers("replicasets", "Deployment", self._queue)
-
-    async def run(self) -> None:
-        await reconcile_loop(self._queue, self._reconcile)
 
     async def _reconcile(self, key: tuple[str, str]) -> None:
         deployment = self._caches.find("deployments", *key)
@@ -74,7 +68,7 @@ class DeploymentController:
         elif not deployment["spec"].get("paused"):
             await self._scale(deployment, new, [item for item in sets if item is not new])
             await self._delete_old_sets(deployment, [item for item in sets if item is not new])
-        await self._write_status(deployment, status(deployment, new, sets))
+        await self._caches.write_status("deployments", deployment, status(deployment, new, sets))
 
     async def _create(self, deployment: dict[str, Any], revision: int) -> None:
         replica_set = new_set(deployment, revision)
@@ -118,19 +112,7 @@ class DeploymentController:
             item for item in old if not item["spec"].get("replicas") and not (item.get("status") or {}).get("replicas")
         ]
         for item in empty[: max(0, len(empty) - history_limit)]:
-            meta = item["metadata"]
-            try:
-                await self._caches.kube.delete("replicasets", meta["name"], meta["namespace"], uid=meta["uid"])
-            except (NotFound, Conflict):
-                continue
-
-    async def _write_status(self, deployment: dict[str, Any], new_status: dict[str, Any]) -> None:
-        if new_status == (deployment.get("status") or {}):
-            return
-        try:
-            await self._caches.kube.replace("deployments", {**deployment, "status": new_status}, subresource="status")
-        except (Conflict, NotFound):
-            return
+            await self._caches.delete("replicasets", item)
 
 
 def _scale_of(item: dict[str, Any]) -> Scale:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps.kube.client import Object
-from tiphys.local.controllers.podstate import labels, template_hash
+from tiphys.local.api.objects import labels, template_hash
 
 HASH_LABEL = "pod-template-hash"
 REVISION = "deployment.kubernetes.io/revision"

@@ -11,12 +11,10 @@ from datetime import datetime
 from typing import Any
 
 from steps.kube.client import Object
-from tiphys.local.api.errors import Conflict, NotFound
-from tiphys.local.api.informer import WorkQueue, reconcile_loop
 from tiphys.local.api.label_selectors import selects
-from tiphys.local.controllers.caches import Caches
+from tiphys.local.api.objects import controller_of, is_deleted, is_finished, is_ready, labels, with_condition
+from tiphys.local.controllers.caches import Caches, ResourceController
 from tiphys.local.controllers.deployment_plan import resolve_int_or_percent
-from tiphys.local.controllers.podstate import controller_of, is_deleted, is_finished, is_ready, labels, with_condition
 
 DISRUPTED_SECONDS = 120.0
 """How long an evicted pod stays in `disruptedPods` if the controller does not observe its deletion."""
@@ -75,19 +73,14 @@ def _still_disrupted(recorded: Mapping[str, str], pods: Sequence[Object], now: f
     return disrupted
 
 
-class DisruptionController:
+class DisruptionController(ResourceController):
     """Updates the status of each PodDisruptionBudget as its pods change."""
 
     def __init__(self, caches: Caches):
-        self._caches = caches
-        self._queue = WorkQueue()
-        caches.enqueue_own("poddisruptionbudgets", self._queue)
+        super().__init__(caches, "poddisruptionbudgets")
         caches["pods"].on_change(lambda _, pod: self._enqueue_budgets(pod))
         for resource in ("statefulsets", "replicasets"):
             caches[resource].on_change(lambda _, obj: self._enqueue_namespace(obj["metadata"]["namespace"]))
-
-    async def run(self) -> None:
-        await reconcile_loop(self._queue, self._reconcile)
 
     def _enqueue_budgets(self, pod: dict[str, Any]) -> None:
         for budget in self._caches.within("poddisruptionbudgets", pod["metadata"]["namespace"]):
@@ -105,12 +98,7 @@ class DisruptionController:
         selector = budget["spec"].get("selector")
         pods = [pod for pod in self._caches.within("pods", key[0]) if selects(selector, labels(pod))]
         new_status = status(budget, pods, self._scale(pods), time.time())
-        if new_status != (budget.get("status") or {}):
-            try:
-                updated = {**budget, "status": new_status}
-                await self._caches.kube.replace("poddisruptionbudgets", updated, subresource="status")
-            except (Conflict, NotFound):
-                return None
+        await self._caches.write_status("poddisruptionbudgets", budget, new_status)
         return DISRUPTED_SECONDS if new_status.get("disruptedPods") else None
 
     def _scale(self, pods: Sequence[Object]) -> int:

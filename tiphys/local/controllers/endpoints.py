@@ -7,14 +7,13 @@ from typing import Any
 
 from steps.kube.client import Object
 from tiphys.local.api.errors import AlreadyExists, Conflict, NotFound
-from tiphys.local.api.informer import WorkQueue, reconcile_loop
-from tiphys.local.controllers.caches import Caches
-from tiphys.local.controllers.podstate import is_deleted, is_finished, is_ready, labels, owner_reference
+from tiphys.local.api.objects import is_deleted, is_finished, is_ready, labels, owner_reference
+from tiphys.local.controllers.caches import Caches, ResourceController
 
 
 def target_port(pod: Object, port: Object) -> int | None:
     """Resolve a Service's target port on `pod`. Return None if the pod has no port with that name."""
-    target: int | str = port.get("targetPort", port["port"])
+    target: Any = port.get("targetPort", port["port"])
     if isinstance(target, int) or str(target).isdigit():
         return int(target) or int(port["port"])
     for container in pod["spec"]["containers"]:
@@ -68,17 +67,12 @@ def subsets(service: Object, pods: Sequence[Object]) -> list[dict[str, Any]]:
     ]
 
 
-class EndpointsController:
+class EndpointsController(ResourceController):
     def __init__(self, caches: Caches):
-        self._caches = caches
-        self._queue = WorkQueue()
-        caches.enqueue_own("services", self._queue)
+        super().__init__(caches, "services")
         caches.enqueue_own("endpoints", self._queue)
         self._pod_services: dict[str, set[tuple[str, str]]] = {}
         caches["pods"].on_change(self._pod_changed)
-
-    async def run(self) -> None:
-        await reconcile_loop(self._queue, self._reconcile)
 
     def _pod_changed(self, change: str, pod: dict[str, Any]) -> None:
         # Also enqueue the Services that previously selected this pod, in case its labels have changed.

@@ -9,19 +9,17 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
-from tiphys.local.api.errors import Conflict, NotFound
-from tiphys.local.api.informer import WorkQueue, reconcile_loop
-from tiphys.local.api.object_meta import random_suffix
-from tiphys.local.api.timestamps import now
-from tiphys.local.controllers.caches import Caches
-from tiphys.local.controllers.podstate import (
+from tiphys.local.api.objects import (
     condition,
     is_active,
     is_deleted,
     owned_by,
     pod_from_template,
+    random_suffix,
     with_condition,
 )
+from tiphys.local.api.timestamps import now
+from tiphys.local.controllers.caches import Caches, ResourceController
 
 BACKOFF_LIMIT = 6
 
@@ -81,17 +79,12 @@ def status(job: dict[str, Any], pods: Sequence[dict[str, Any]]) -> dict[str, Any
     }
 
 
-class JobController:
+class JobController(ResourceController):
     """Runs one pod at a time for each Job until a pod succeeds."""
 
     def __init__(self, caches: Caches):
-        self._caches = caches
-        self._queue = WorkQueue()
-        caches.enqueue_own("jobs", self._queue)
+        super().__init__(caches, "jobs")
         caches.enqueue_controllers("pods", "Job", self._queue)
-
-    async def run(self) -> None:
-        await reconcile_loop(self._queue, self._reconcile)
 
     async def _reconcile(self, key: tuple[str, str]) -> float | None:
         job = self._caches.find("jobs", *key)
@@ -110,11 +103,7 @@ class JobController:
             if not wait:
                 pods.append(await kube.create("pods", self._pod(job)))
                 new_status = status(job, pods)
-        if new_status != job.get("status"):
-            try:
-                await kube.replace("jobs", {**job, "status": new_status}, subresource="status")
-            except (Conflict, NotFound):
-                return wait  # The cache is stale. The next watch event will requeue this Job.
+        await self._caches.write_status("jobs", job, new_status)
         return wait
 
     def _pod(self, job: dict[str, Any]) -> dict[str, Any]:

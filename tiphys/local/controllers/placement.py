@@ -13,7 +13,7 @@ from typing import Any
 
 from steps.kube.client import Object
 from tiphys.local.api.label_selectors import requirement_met, selects
-from tiphys.local.controllers.podstate import condition, controller_of, is_deleted, is_finished, labels
+from tiphys.local.api.objects import condition, controller_of, is_deleted, is_finished, labels
 
 HOSTNAME = "kubernetes.io/hostname"
 _EFFECTS = ("NoSchedule", "NoExecute")

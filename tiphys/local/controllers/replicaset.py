@@ -5,11 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from steps.kube.client import Object
-from tiphys.local.api.errors import Conflict, NotFound
-from tiphys.local.api.informer import WorkQueue, reconcile_loop
-from tiphys.local.api.object_meta import random_suffix
-from tiphys.local.controllers.caches import Caches
-from tiphys.local.controllers.podstate import is_active, is_deleted, is_ready, labels, owned_by, pod_from_template
+from tiphys.local.api.objects import is_active, is_deleted, is_ready, labels, owned_by, pod_from_template, random_suffix
+from tiphys.local.controllers.caches import Caches, ResourceController
 
 
 def removal_order(pod: Object) -> tuple[Any, ...]:
@@ -35,15 +32,10 @@ def status(owner: Object, pods: list[Object]) -> Object:
     }
 
 
-class ReplicaSetController:
+class ReplicaSetController(ResourceController):
     def __init__(self, caches: Caches):
-        self._caches = caches
-        self._queue = WorkQueue()
-        caches.enqueue_own("replicasets", self._queue)
+        super().__init__(caches, "replicasets")
         caches.enqueue_controllers("pods", "ReplicaSet", self._queue)
-
-    async def run(self) -> None:
-        await reconcile_loop(self._queue, self._reconcile)
 
     async def _reconcile(self, key: tuple[str, str]) -> None:
         owner = self._caches.find("replicasets", *key)
@@ -61,12 +53,7 @@ class ReplicaSetController:
             for pod in sorted(pods, key=removal_order)[: max(0, len(pods) - desired)]:
                 pods.remove(pod)
                 await self._caches.delete_pod(pod, "its ReplicaSet has too many pods")
-        new_status = status(owner, pods)
-        if new_status != (owner.get("status") or {}):
-            try:
-                await kube.replace("replicasets", {**owner, "status": new_status}, subresource="status")
-            except (Conflict, NotFound):
-                return
+        await self._caches.write_status("replicasets", owner, status(owner, pods))
 
     def _pod(self, owner: Object) -> Object:
         pod = pod_from_template(owner["spec"]["template"], owner, {})

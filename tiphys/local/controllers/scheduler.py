@@ -8,9 +8,9 @@ from typing import Any
 
 from tiphys.local.api.errors import ApiError, Conflict, NotFound
 from tiphys.local.api.informer import WorkQueue, reconcile_loop
+from tiphys.local.api.objects import condition, is_deleted, is_finished, with_condition
 from tiphys.local.controllers.caches import Caches
 from tiphys.local.controllers.placement import Decision, place
-from tiphys.local.controllers.podstate import condition, is_deleted, is_finished, with_condition
 
 log = logging.getLogger(__name__)
 

@@ -2,29 +2,20 @@
 
 from __future__ import annotations
 
-import logging
 from typing import Any
 
-from tiphys.local.api.errors import AlreadyExists, ApiError, Conflict, NotFound
-from tiphys.local.api.informer import WorkQueue, reconcile_loop
-from tiphys.local.controllers.caches import Caches
-from tiphys.local.controllers.podstate import is_deleted, owned_by
+from tiphys.local.api.errors import AlreadyExists, ApiError
+from tiphys.local.api.objects import is_deleted, owned_by
+from tiphys.local.controllers.caches import Caches, ResourceController
 from tiphys.local.controllers.statefulset_plan import Plan, plan, status
 
-log = logging.getLogger(__name__)
 
-
-class StatefulSetController:
+class StatefulSetController(ResourceController):
     def __init__(self, caches: Caches):
-        self._caches = caches
-        self._queue = WorkQueue()
-        caches.enqueue_own("statefulsets", self._queue)
+        super().__init__(caches, "statefulsets")
         caches.enqueue_controllers("pods", "StatefulSet", self._queue)
         # Watch claims too, so that a deleted claim is recreated if a pending pod needs it.
         caches["persistentvolumeclaims"].on_change(self._claim_changed)
-
-    async def run(self) -> None:
-        await reconcile_loop(self._queue, self._reconcile)
 
     def _claim_changed(self, change: str, claim: dict[str, Any]) -> None:
         if change == "DELETED":
@@ -39,12 +30,7 @@ class StatefulSetController:
         claims = {claim["metadata"]["name"]: claim for claim in self._caches.within("persistentvolumeclaims", key[0])}
         deleted = [name for name, claim in claims.items() if is_deleted(claim)]
         await self._apply_plan(owner, plan(owner, pods, set(claims), deleted))
-        new_status = status(owner, pods)
-        if new_status != (owner.get("status") or {}):
-            try:
-                await self._caches.kube.replace("statefulsets", {**owner, "status": new_status}, subresource="status")
-            except (Conflict, NotFound):
-                return  # The cache is stale. The next watch event will requeue this StatefulSet.
+        await self._caches.write_status("statefulsets", owner, status(owner, pods))
 
     async def _apply_plan(self, owner: dict[str, Any], changes: Plan) -> None:
         kube = self._caches.kube
@@ -76,10 +62,6 @@ class StatefulSetController:
             message = f"create Pod {name} failed: pvc {claim_name} is being deleted"
             await kube.event(owner, "FailedCreate", message, "Warning", component="statefulset")
         for old, reason in changes.delete:
-            name = old["metadata"]["name"]
-            try:
-                await kube.delete("pods", name, old["metadata"]["namespace"], uid=old["metadata"]["uid"])
-            except (NotFound, Conflict):
-                continue
-            log.info("pod-deleted", extra={"pod": name, "why": reason})
-            await kube.event(owner, "SuccessfulDelete", f"delete Pod {name} successful", component="statefulset")
+            if await self._caches.delete_pod(old, reason):
+                message = f"delete Pod {old['metadata']['name']} successful"
+                await kube.event(owner, "SuccessfulDelete", message, component="statefulset")

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from steps.kube.client import Object
-from tiphys.local.controllers.podstate import (
+from tiphys.local.api.objects import (
     is_deleted,
     is_finished,
     is_ready,

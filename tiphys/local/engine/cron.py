@@ -17,7 +17,7 @@ from steps.kube.client import Object
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists, Conflict, NotFound
 from tiphys.local.api.informer import Informer, Key, WorkQueue, key_of
-from tiphys.local.api.object_meta import version_of
+from tiphys.local.api.objects import version_of
 from tiphys.local.api.timestamps import format_time, parse_time
 from tiphys.local.engine.model import CRON_LABEL, SCHEDULED_TIME, SpecError, merged
 from tiphys.local.engine.operate import ENDED

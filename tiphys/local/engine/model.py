@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any
 
 from steps.kube.client import Object
+from tiphys.local.api.timestamps import parse_go_duration
 
 DOMAIN = "workflows.argoproj.io"
 WORKFLOW_LABEL = f"{DOMAIN}/workflow"
@@ -69,10 +69,6 @@ def pod_name(workflow: str, node: str, template: str) -> str:
     return f"{prefix[:LONGEST_PREFIX]}-{fnv32a(node)}"
 
 
-_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
-_PART = re.compile(r"(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)")
-
-
 def parse_duration(text: str | int) -> timedelta:
     """Parse a duration such as "1m30s". A number without a unit is in seconds.
 
@@ -82,10 +78,10 @@ def parse_duration(text: str | int) -> timedelta:
     value = str(text).strip()
     if value.isdigit():
         return timedelta(seconds=int(value))
-    parts = _PART.findall(value)
-    if not parts or "".join(number + unit for number, unit in parts) != value:
+    duration = parse_go_duration(value)
+    if duration is None:
         raise SpecError(f"{value!r} is not a valid duration. Use a number of seconds, or a value such as 30s or 5m.")
-    return timedelta(seconds=sum(float(number) * _UNITS[unit] for number, unit in parts))
+    return duration
 
 
 def text_of(value: Any) -> str:

@@ -13,11 +13,10 @@ from datetime import UTC, date, datetime, timedelta
 from typing import Any
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from tiphys.local.api.timestamps import parse_go_duration
 from tiphys.local.process.cron_schedule import LOOK_AHEAD, InvalidSchedule, Schedule, parse_schedule
 
 _SECOND = timedelta(seconds=1)
-_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
-_DURATION = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h)")
 _GO_TIME = re.compile(r"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(\.\d+)? ([+-]\d{4}) \S+( m=\S+)?")
 
 
@@ -135,10 +134,10 @@ def parse_duration(name: str, text: object) -> timedelta:
     Raises:
         CalendarError: The text is not a valid duration.
     """
-    parts = _DURATION.findall(text) if isinstance(text, str) else []
-    if not parts or "".join(number + unit for number, unit in parts) != text:
+    duration = parse_go_duration(text) if isinstance(text, str) else None
+    if duration is None:
         raise CalendarError(f"{name}: {text!r} is not a valid duration; expected a value such as 30s, 15m or 1h30m")
-    return timedelta(seconds=sum(float(number) * _UNITS[unit] for number, unit in parts))
+    return duration
 
 
 def _zone(name: str) -> ZoneInfo:

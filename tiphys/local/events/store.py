@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from tiphys.local.api.object_meta import random_suffix
+from tiphys.local.api.objects import random_suffix
 
 KEEP_SECONDS = 7 * 24 * 3600.0
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import ipaddress
 import json
-from pathlib import Path
 
+from tiphys.local.process.files import write_json
 from tiphys.local.process.settings import Settings
 
 LAST_HOST = 253
@@ -50,7 +50,8 @@ class Addresses:
             if address not in self._owners:
                 self._owners[address] = uid
                 self._last[node] = host
-                _save(self._file, self._last)
+                self._file.parent.mkdir(parents=True, exist_ok=True)
+                write_json(self._file, self._last)
                 return address
         raise AddressesExhausted(f"all {LAST_HOST} pod addresses on {node} are in use; delete some pods")
 
@@ -61,10 +62,3 @@ class Addresses:
     def is_ours(self, address: str) -> bool:
         """Return whether `address` is in this platform's network."""
         return ipaddress.ip_address(address) in ipaddress.ip_network(f"127.{self._settings.network}.0.0/16")
-
-
-def _save(path: Path, value: object) -> None:
-    path.parent.mkdir(parents=True, exist_ok=True)
-    temporary = path.with_suffix(".tmp")
-    temporary.write_text(json.dumps(value))
-    temporary.replace(path)

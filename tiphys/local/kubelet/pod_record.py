@@ -7,6 +7,8 @@ import time
 from pathlib import Path
 from typing import Any
 
+from tiphys.local.process.files import write_json
+
 FILE = "pod.json"
 
 
@@ -39,16 +41,11 @@ class PodRecord:
 
     def keep_address(self, address: str) -> None:
         self._values["address"] = address
-        self._save()
+        write_json(self._path, self._values)
 
     def stop_began(self) -> float:
         """Return the Unix time at which the pod was first asked to stop. The first call saves the current time."""
         if "stop_began" not in self._values:
             self._values["stop_began"] = time.time()
-            self._save()
+            write_json(self._path, self._values)
         return float(self._values["stop_began"])
-
-    def _save(self) -> None:
-        temporary = self._path.with_suffix(".tmp")
-        temporary.write_text(json.dumps(self._values))
-        temporary.replace(self._path)

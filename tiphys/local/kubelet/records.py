@@ -11,6 +11,7 @@ from typing import Any
 from tiphys.local.kubelet.lifecycle import BackOff, exit_reason
 from tiphys.local.kubelet.runtime import Exit, last_run
 from tiphys.local.kubelet.status import timestamp
+from tiphys.local.process.files import write_json
 
 log = logging.getLogger(__name__)
 
@@ -65,9 +66,7 @@ class ContainerRecord:
     def save(self) -> None:
         """Write the container's record to its file atomically."""
         values = {key: value for key, value in asdict(self).items() if key not in _TRANSIENT_FIELDS}
-        temporary = self._path.with_suffix(".tmp")
-        temporary.write_text(json.dumps(values))
-        temporary.replace(self._path)
+        write_json(self._path, values)
 
     def begin(self, container_id: str, now: float) -> None:
         """Record that the container is about to be started or restarted."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import logging
 import os
 import sys
@@ -18,6 +17,7 @@ from tiphys.local.operator.backups import BackupController
 from tiphys.local.operator.cluster import ClusterController
 from tiphys.local.operator.context import SharedContext
 from tiphys.local.operator.router_pods import RouterPodController
+from tiphys.local.process.files import try_lock
 from tiphys.local.process.pace import Pace
 from tiphys.local.process.service import run_part
 from tiphys.local.process.settings import Settings
@@ -86,10 +86,8 @@ async def serve(kube: Kube, pace: Pace) -> None:
 async def run(home: Path) -> int:
     """Run the operator for the platform in `home` until cancelled. A lock prevents a second instance."""
     home.mkdir(parents=True, exist_ok=True, mode=0o700)
-    lock = os.open(home / "operator.lock", os.O_RDWR | os.O_CREAT, 0o600)
-    try:
-        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
+    lock = try_lock(home / "operator.lock")
+    if lock is None:
         text = "another operator is already running for this platform, and a second one could bootstrap a second group"
         log.error("operator-refused", extra={"text": text, "home": str(home)})
         return 1

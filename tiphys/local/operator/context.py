@@ -12,7 +12,7 @@ from typing import Any
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
 from tiphys.local.api.informer import Informer, Key
-from tiphys.local.api.secrets import decode_secret
+from tiphys.local.api.objects import decode_secret
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.accounts import Account, account
 from tiphys.local.innodbcluster.sql import SqlError

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from steps.mysql.gtid import GtidSet
+from tiphys.local.api import objects
 from tiphys.local.api.timestamps import parse_time
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.metadata import ClusterMetadata
@@ -115,8 +116,7 @@ class Member:
 
 def condition(pod: Mapping[str, Any], kind: str) -> bool:
     """Return whether the pod condition of type `kind` is true."""
-    conditions = (pod.get("status") or {}).get("conditions") or []
-    return any(item["type"] == kind and item["status"] == "True" for item in conditions)
+    return objects.condition(pod, kind).get("status") == "True"
 
 
 def going_since(pod: Mapping[str, Any]) -> float | None:

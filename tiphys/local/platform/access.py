@@ -10,6 +10,7 @@ import yaml
 
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists
+from tiphys.local.api.objects import decode_secret, opaque_secret
 from tiphys.local.apiserver.certificate import ensure_certificate
 from tiphys.local.apiserver.token import ensure_token as ensure_token_file
 from tiphys.local.process.files import write_whole
@@ -49,13 +50,7 @@ def write_kubeconfig(settings: Settings) -> None:
 
 async def ensure_webhook_secret(kube: Kube) -> bool:
     """Create the Secret that holds the webhook bearer token. Return False if it already exists."""
-    secret = {
-        "apiVersion": "v1",
-        "kind": "Secret",
-        "metadata": {"name": WEBHOOK_SECRET, "namespace": NAMESPACE},
-        "type": "Opaque",
-        "data": {WEBHOOK_KEY: base64.b64encode(secrets.token_urlsafe(32).encode()).decode()},
-    }
+    secret = opaque_secret({"name": WEBHOOK_SECRET, "namespace": NAMESPACE}, {WEBHOOK_KEY: secrets.token_urlsafe(32)})
     try:
         await kube.create("secrets", secret)
     except AlreadyExists:
@@ -66,4 +61,4 @@ async def ensure_webhook_secret(kube: Kube) -> bool:
 async def webhook_token(kube: Kube) -> str:
     """Return the bearer token that webhook requests must send."""
     secret = await kube.get("secrets", WEBHOOK_SECRET, NAMESPACE)
-    return base64.b64decode(secret["data"][WEBHOOK_KEY]).decode()
+    return decode_secret(secret)[WEBHOOK_KEY]

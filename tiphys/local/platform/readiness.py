@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
+from tiphys.local.api.objects import is_ready
 from tiphys.local.platform.addresses import Socket, is_connected, listens, sockets
 from tiphys.local.platform.record import PartState, Record
 from tiphys.local.process.settings import NAMESPACE, Settings
@@ -38,11 +38,6 @@ class Readiness:
     def settled(self) -> bool:
         """Whether `tiphys up` can stop waiting for this component."""
         return self.state in ("ready", "absent", "failed")
-
-
-def node_is_ready(node: dict[str, Any]) -> bool:
-    conditions = node.get("status", {}).get("conditions", [])
-    return any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)
 
 
 async def read_readiness(settings: Settings, kube: Kube) -> dict[str, Readiness]:
@@ -98,7 +93,7 @@ async def _node_readiness(settings: Settings, kube: Kube) -> Readiness:
         nodes = await kube.list("nodes")
     except ApiError:
         return Readiness("starting")
-    ready = sum(map(node_is_ready, nodes))
+    ready = sum(map(is_ready, nodes))
     enough = ready >= settings.nodes
     return Readiness("ready" if enough else "starting", f"{ready} of {settings.nodes} nodes Ready")
 

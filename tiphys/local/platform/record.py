@@ -15,7 +15,7 @@ from pathlib import Path
 
 from steps.polling import poll
 from steps.report.text import join_names
-from tiphys.local.process.files import write_whole
+from tiphys.local.process.files import try_lock, write_whole
 
 STATE_FORMAT = 1
 """Version of the platform's file format. Increment it when existing platform files become unusable."""
@@ -93,15 +93,10 @@ def lock_file(home: Path) -> Path:
 
 def hold(home: Path, seconds: float = 2.0) -> int | None:
     """Acquire the supervisor lock and return its file descriptor, or None if another supervisor holds it."""
-    lock_file(home).parent.mkdir(parents=True, exist_ok=True)
-    handle = os.open(lock_file(home), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    # Retry, because `is_up` also takes the lock for a moment.
     for _ in poll(seconds, interval=0.05):
-        try:
-            fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        if (handle := try_lock(lock_file(home))) is not None:
             return handle
-        except BlockingIOError:  # Retry, because `is_up` also takes the lock for a moment.
-            continue
-    os.close(handle)
     return None
 
 

@@ -14,8 +14,9 @@ from rich.text import Text
 
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
+from tiphys.local.api.objects import is_ready
 from tiphys.local.mysql.packages import MySQLUnavailable, find
-from tiphys.local.platform.readiness import node_is_ready, read_readiness
+from tiphys.local.platform.readiness import read_readiness
 from tiphys.local.platform.record import Record, is_up
 from tiphys.local.process.processes import of_platform
 from tiphys.local.process.settings import NAMESPACE, Settings
@@ -99,7 +100,7 @@ def _mysql() -> dict[str, str]:
 def node_row(node: dict[str, Any]) -> dict[str, Any]:
     return {
         "name": node["metadata"]["name"],
-        "ready": node_is_ready(node),
+        "ready": is_ready(node),
         "cordoned": bool(node.get("spec", {}).get("unschedulable")),
     }
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import fcntl
 import importlib.util
 import logging
 import os
@@ -21,6 +20,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+from tiphys.local.process.files import try_lock
 from tiphys.local.process.service import die_with_parent
 from tiphys.local.process.settings import cache_folder
 
@@ -154,15 +154,9 @@ async def _run(argv: list[str], environment: dict[str, str], action: str) -> str
 @asynccontextmanager
 async def _locked(path: Path) -> AsyncIterator[None]:
     """Hold an exclusive lock on `path`, waiting for it without blocking the event loop."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    handle = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    while (handle := try_lock(path)) is None:
+        await asyncio.sleep(0.5)
     try:
-        while True:
-            try:
-                fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                break
-            except BlockingIOError:
-                await asyncio.sleep(0.5)
         yield
     finally:
         os.close(handle)

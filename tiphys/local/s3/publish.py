@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import base64
 from typing import Any
 
 import yaml
 
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists
+from tiphys.local.api.objects import opaque_secret
 from tiphys.local.process.settings import NAMESPACE
 from tiphys.local.s3.credentials import Credentials
 
@@ -26,13 +26,7 @@ def secret(credentials: Credentials) -> dict[str, Any]:
         "region": credentials.region,
         "bucket": credentials.bucket,
     }
-    return {
-        "apiVersion": "v1",
-        "kind": "Secret",
-        "metadata": {"name": SECRET, "namespace": NAMESPACE},
-        "type": "Opaque",
-        "data": {key: base64.b64encode(value.encode()).decode() for key, value in values.items()},
-    }
+    return opaque_secret({"name": SECRET, "namespace": NAMESPACE}, values)
 
 
 def repositories(credentials: Credentials) -> dict[str, Any]:

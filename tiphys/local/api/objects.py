@@ -1,14 +1,19 @@
-"""Helpers shared by the controllers for inspecting pods and creating them from templates."""
+"""Pure functions that inspect and build Kubernetes objects."""
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import json
+import secrets
 from collections.abc import Mapping
 from typing import Any
 
 from steps.kube.client import Object
 from tiphys.local.api.timestamps import now
+
+SUFFIX_ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
+"""Characters for the suffix of a generated name. As in Kubernetes, vowels are excluded to avoid forming words."""
 
 
 def labels(obj: Object) -> dict[str, str]:
@@ -34,10 +39,10 @@ def is_active(pod: Object) -> bool:
     return not is_finished(pod) and not is_deleted(pod)
 
 
-def condition(obj: Object, kind: str) -> Object:
+def condition(obj: Mapping[str, Any], kind: str) -> Object:
     """Return an object's status condition of the given type, or an empty dict if it has none."""
     for item in (obj.get("status") or {}).get("conditions") or []:
-        if item["type"] == kind:
+        if item.get("type") == kind:
             found: Object = item
             return found
     return {}
@@ -109,3 +114,21 @@ def with_condition(
         "lastTransitionTime": since or now(),
     }
     return [item for item in conditions if item["type"] != kind] + [new]
+
+
+def random_suffix() -> str:
+    return "".join(secrets.choice(SUFFIX_ALPHABET) for _ in range(5))
+
+
+def version_of(obj: Mapping[str, Any]) -> int:
+    """Return an object's `resourceVersion` as an integer. On the local API server, resource versions are counters."""
+    return int(obj["metadata"].get("resourceVersion") or 0)
+
+
+def decode_secret(obj: Mapping[str, Any]) -> dict[str, str]:
+    return {key: base64.b64decode(value).decode() for key, value in (obj.get("data") or {}).items()}
+
+
+def opaque_secret(metadata: Object, values: Mapping[str, str]) -> Object:
+    data = {key: base64.b64encode(value.encode()).decode() for key, value in values.items()}
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": "Opaque", "data": data}
