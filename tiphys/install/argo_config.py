@@ -88,8 +88,7 @@ def _read(kube: Kube, workload: Object, container: Object) -> ArgoConfig:
     values: Object = {}
     problem = ""
     try:
-        path = f"/api/v1/namespaces/{workload['metadata']['namespace']}/configmaps/{name}"
-        values = parse(kube.call("GET", path).get("data") or {})
+        values = parse(kube.get("configmaps", name, workload["metadata"]["namespace"]).get("data") or {})
     except Forbidden:
         problem = "you do not have permission to read it"
     except NotFound:

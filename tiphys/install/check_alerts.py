@@ -19,7 +19,7 @@ def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
     is missing or unreadable.
     """
     try:
-        data = kube.call("GET", f"/api/v1/namespaces/{kube.namespace}/configmaps/{MAPPING}").get("data") or {}
+        data = kube.get("configmaps", MAPPING).get("data") or {}
     except (Forbidden, NotFound):
         return
     allowed: dict[str, str] = next((item["data"] for item in objects if item["metadata"]["name"] == rules.RULES), {})

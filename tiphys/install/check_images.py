@@ -23,7 +23,7 @@ def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
         )
         try:
             # Do not decode the Secret's values, which may be binary. Only the key names are needed.
-            data = kube.call("GET", f"/api/v1/namespaces/{kube.namespace}/secrets/{name}").get("data") or {}
+            data = kube.get("secrets", name).get("data") or {}
         except Forbidden:
             yield Finding(
                 "pull-secret", WARNING, f"you do not have permission to read Secret {name} in {kube.namespace}"

@@ -17,7 +17,7 @@ def check(kube: Kube) -> Finding:
 
     def read(resource: str, name: str) -> dict[str, Any]:
         try:
-            return kube.call("GET", f"/api/v1/namespaces/{kube.namespace}/{resource}/{name}")
+            return kube.get(resource, name)
         except NotFound:
             return {}
 

@@ -11,7 +11,7 @@ import yaml
 from steps.kube.client import Object
 from tiphys.install import check_step_image
 from tiphys.install.findings import ERROR, OK, WARNING, Finding
-from tiphys.install.kube import Kube, UnknownKind
+from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
 
 CHECK = "quota"
@@ -26,11 +26,7 @@ _BUS_CONTAINERS = ("containerTemplate", "reloaderContainerTemplate", "metricsCon
 
 def installed_events(kube: Kube) -> list[Object]:
     """Return the Tiphys EventBus and EventSources in the namespace, if there are any."""
-    objects: list[Object] = []
-    for kind in ("EventBus", "EventSource"):
-        with suppress(Forbidden, NotFound, UnknownKind):
-            objects += kube.all(kube.resource("argoproj.io/v1alpha1", kind), "app.kubernetes.io/part-of=tiphys")
-    return objects
+    return kube.readable("argoproj.io/v1alpha1", "EventBus", "EventSource", labels="app.kubernetes.io/part-of=tiphys")
 
 
 def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:

@@ -61,7 +61,7 @@ def _bus_versions(kube: Kube, workload: Object) -> list[str]:
         if not (name := (volume.get("configMap") or {}).get("name")):
             continue
         try:
-            data = kube.call("GET", f"/api/v1/namespaces/{namespace}/configmaps/{name}").get("data") or {}
+            data = kube.get("configmaps", name, namespace).get("data") or {}
             settings = yaml.safe_load(data.get(_EVENTS_SETTINGS, ""))
             return [str(entry["version"]) for entry in settings["eventBus"]["jetstream"]["versions"]]
         except (Forbidden, NotFound, yaml.YAMLError, KeyError, TypeError):

@@ -8,7 +8,7 @@ from steps.kube.client import Object
 from steps.s3.settings import CONFIG_MAP as SETTINGS
 from tiphys.install import applyset, artifacts, instance, node_permissions, ownership
 from tiphys.install.kube import Kube, UnknownKind
-from tiphys.runs.errors import Forbidden, NotFound
+from tiphys.runs.errors import Forbidden
 
 
 @dataclass(frozen=True)
@@ -82,10 +82,7 @@ def uses_own_repository(objects: list[Object]) -> bool:
 def has_other_workflows(kube: Kube) -> bool:
     """Return whether the namespace has Argo Workflows objects that are unrelated to Tiphys."""
     for kind in ("WorkflowTemplate", "CronWorkflow", "Workflow"):
-        try:
-            listed = kube.all(kube.resource(ownership.ARGO, kind))
-        except (Forbidden, NotFound, UnknownKind):
-            continue
+        listed = kube.readable(ownership.ARGO, kind)
         # Skip an object that runs a WorkflowTemplate in this namespace, because the template is checked instead.
         if any(not ownership.is_tiphys(item) and not _runs_local_template(item) for item in listed):
             return True

@@ -13,8 +13,8 @@ from collections.abc import Iterable
 
 from steps.kube.client import Object
 from steps.kube.workflows import INSTANCE_LABEL, instance_labels
-from tiphys.install.kube import Kube, UnknownKind
-from tiphys.runs.errors import Forbidden, NotFound, ToolError
+from tiphys.install.kube import Kube
+from tiphys.runs.errors import ToolError
 
 NONE = "none"
 """Value of --instance-id that removes a saved ID."""
@@ -59,13 +59,7 @@ def id_of(objects: Iterable[Object]) -> str:
 
 def installed(kube: Kube) -> list[Object]:
     """Return the installed Tiphys WorkflowTemplates, CronWorkflows and Sensors, skipping unreadable kinds."""
-    objects = []
-    for kind in _KINDS:
-        try:
-            objects += kube.all(kube.resource("argoproj.io/v1alpha1", kind), "app.kubernetes.io/part-of=tiphys")
-        except (UnknownKind, Forbidden, NotFound):
-            continue
-    return objects
+    return kube.readable("argoproj.io/v1alpha1", *_KINDS, labels="app.kubernetes.io/part-of=tiphys")
 
 
 def _labelled_parts(manifest: Object) -> list[Object]:

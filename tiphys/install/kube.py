@@ -12,8 +12,8 @@ from typing import Any
 from urllib.parse import quote
 
 from steps.kube.client import Object
-from tiphys.runs.api import Cluster
-from tiphys.runs.errors import Busy, Conflict, NotFound, ToolError
+from tiphys.runs.api import Cluster, path_to
+from tiphys.runs.errors import Busy, Conflict, Forbidden, NotFound, ToolError
 
 MANAGER = "tiphys"
 """Field manager name for server-side apply."""
@@ -109,6 +109,10 @@ class Kube:
         resource = self.resource(one["apiVersion"], one["kind"])
         return resource.path(one["metadata"].get("namespace") or self.namespace, one["metadata"]["name"])
 
+    def get(self, resource: str, name: str, namespace: str = "") -> Object:
+        """Return a namespaced object by the plural name of its resource. `namespace` defaults to the client's."""
+        return self.call("GET", path_to(resource, namespace or self.namespace, name))
+
     def find(self, one: Object) -> Object | None:
         """Return the live version of an object, or None if it does not exist."""
         try:
@@ -151,6 +155,14 @@ class Kube:
         response = self.call("GET", path, query={"labelSelector": labels} if labels else None)
         version = resource.root.removeprefix("/apis/").removeprefix("/api/")
         return [{"apiVersion": version, "kind": resource.kind, **item} for item in response.get("items") or []]
+
+    def readable(self, api_version: str, *kinds: str, labels: str = "", namespace: str | None = None) -> list[Object]:
+        """List the objects of several kinds, skipping the kinds that the cluster lacks or the user may not list."""
+        objects = []
+        for kind in kinds:
+            with contextlib.suppress(Forbidden, NotFound, UnknownKind):
+                objects += self.all(self.resource(api_version, kind), labels, namespace)
+        return objects
 
     def is_allowed(self, verb: str, group: str, resource: str, namespace: str = "", name: str = "") -> bool:
         """Return whether the current user has a permission."""

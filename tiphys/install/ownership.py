@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from steps.kube.client import Object
 from tiphys.install import applyset
-from tiphys.install.kube import Kube, UnknownKind, display_name
-from tiphys.runs.errors import Forbidden, NotFound, ToolError
+from tiphys.install.kube import Kube, display_name
+from tiphys.runs.errors import ToolError
 
 ARGO = "argoproj.io/v1alpha1"
 PART_OF = "app.kubernetes.io/part-of"
@@ -48,12 +48,7 @@ def check(live: Object, namespace: str) -> None:
 
 def other_users(kube: Kube, bus: Object) -> list[str]:
     """Return the EventSources and Sensors that use `bus` but are not part of this installation, as ``Kind/name``."""
-    clients = []
-    for kind in ("EventSource", "Sensor"):
-        try:
-            clients += kube.all(kube.resource(ARGO, kind), namespace=bus["metadata"].get("namespace"))
-        except (Forbidden, NotFound, UnknownKind):
-            continue
+    clients = kube.readable(ARGO, "EventSource", "Sensor", namespace=bus["metadata"].get("namespace"))
     return [
         display_name(client)
         for client in clients

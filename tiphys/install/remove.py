@@ -238,8 +238,7 @@ def dependants(kube: Kube, deleted: list[Object]) -> list[Object]:
     listed = []
     for namespace in sorted({item["metadata"].get("namespace") or kube.namespace for item in deleted}):
         for version, kind in _DEPENDANT_KINDS:
-            with contextlib.suppress(NotFound, Forbidden, UnknownKind):
-                listed += kube.all(kube.resource(version, kind), namespace=namespace)
+            listed += kube.readable(version, kind, namespace=namespace)
     owners = {item["metadata"].get("uid") for item in deleted}
     buses = {item["metadata"]["name"] for item in deleted if item["kind"] == "EventBus"}
     owned: dict[str, Object] = {}

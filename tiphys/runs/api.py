@@ -6,7 +6,6 @@ which drop unknown fields.
 
 from __future__ import annotations
 
-import base64
 import json
 import os
 from collections.abc import Iterator, Mapping
@@ -14,8 +13,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from steps.kube.client import Object
+from steps.kube.client import RESOURCES, Object
 from steps.kube.connection import READ_SECONDS, Connection, NoAnswer, read_body
+from tiphys.local.api.objects import decode_secret
 from tiphys.local.process.settings import NAMESPACE, Settings
 from tiphys.runs.errors import Busy, Conflict, Forbidden, NotFound, ToolError, Unreachable
 from tiphys.runs.suggest import nearest
@@ -70,6 +70,12 @@ def safe(name: str, what: str = "run or template") -> str:
     return name
 
 
+def path_to(resource: str, namespace: str, name: str = "") -> str:
+    """Return the URL path of a namespaced object, or of its collection if `name` is empty."""
+    root = MYSQL if resource == "innodbclusters" else RESOURCES.get(resource, ARGO)
+    return f"{root}/namespaces/{namespace}/{resource}" + (f"/{name}" if name else "")
+
+
 def is_internal(template: Object) -> bool:
     """Return whether a template is used only by the Tiphys schedules."""
     return (template["metadata"].get("labels") or {}).get(INTERNAL_LABEL) == "true"
@@ -113,7 +119,7 @@ class Cluster:
     def workflow(self, name: str) -> Object:
         """Return a Workflow. If it does not exist, the NotFound error lists the newest runs."""
         try:
-            return self.call("GET", f"{self.argo('workflows')}/{safe(name, 'run')}")
+            return self.get("workflows", safe(name, "run"))
         except NotFound as error:
             try:
                 runs = self.list("workflows")
@@ -128,7 +134,7 @@ class Cluster:
 
     def template(self, name: str) -> Object:
         try:
-            return self.call("GET", f"{self.argo('workflowtemplates')}/{safe(name, 'template')}")
+            return self.get("workflowtemplates", safe(name, "template"))
         except NotFound as error:
             templates = [template for template in self.list("workflowtemplates") if not is_internal(template)]
             names = sorted(template["metadata"]["name"] for template in templates)
@@ -137,7 +143,7 @@ class Cluster:
             raise NotFound(f"namespace {self.namespace} has no template {name}; {hint}") from error
 
     def schedule(self, name: str) -> Object:
-        return self.call("GET", f"{self.argo('cronworkflows')}/{safe(name, 'schedule')}")
+        return self.get("cronworkflows", safe(name, "schedule"))
 
     def create_workflow(self, workflow: Object, dry_run: bool = False) -> Object:
         """Create a Workflow. With `dry_run`, the API server only validates it."""
@@ -148,33 +154,28 @@ class Cluster:
         path = f"{self.argo('workflows')}/{safe(name, 'run')}"
         return self.call("PATCH", path, patch, content_type="application/merge-patch+json")
 
+    def get(self, resource: str, name: str) -> Object:
+        return self.call("GET", path_to(resource, self.namespace, name))
+
     def list(self, resource: str, labels: str = "") -> list[Object]:
-        """List pods, InnoDBClusters or an Argo resource, optionally filtered by a label selector."""
-        path = self.argo(resource)
-        if resource == "pods":
-            path = f"/api/v1/namespaces/{self.namespace}/pods"
-        elif resource == "innodbclusters":
-            path = f"{MYSQL}/namespaces/{self.namespace}/innodbclusters"
+        """List the objects of a resource, optionally filtered by a label selector."""
+        path = path_to(resource, self.namespace)
         items: list[Object] = self.call("GET", path, query={"labelSelector": labels} if labels else None)["items"]
         return items
 
     def secret(self, name: str) -> dict[str, str]:
         """Return a Secret's decoded values."""
-        data = self.call("GET", f"/api/v1/namespaces/{self.namespace}/secrets/{name}").get("data") or {}
-        return {key: base64.b64decode(value).decode() for key, value in data.items()}
+        return decode_secret(self.get("secrets", name))
 
     def config_map(self, name: str) -> dict[str, str]:
-        data: dict[str, str] = (
-            self.call("GET", f"/api/v1/namespaces/{self.namespace}/configmaps/{name}").get("data") or {}
-        )
-        return data
+        return self.get("configmaps", name).get("data") or {}
 
     def pod_log(self, pod: str, *, follow: bool = False, tail: int | None = None) -> Iterator[str]:
         """Yield the log lines of a pod's main container. With `follow`, continue until the container exits."""
         query = {"container": "main", **({"follow": "true"} if follow else {})}
         if tail is not None:
             query["tailLines"] = str(tail)
-        path = f"/api/v1/namespaces/{self.namespace}/pods/{pod}/log"
+        path = path_to("pods", self.namespace, f"{pod}/log")
         response = self._request("GET", path, None, query, "", None if follow else READ_SECONDS)
         rest = b""
         try:
@@ -188,7 +189,7 @@ class Cluster:
 
     def argo(self, resource: str) -> str:
         """Return the URL path of an Argo resource in this namespace."""
-        return f"{ARGO}/namespaces/{self.namespace}/{resource}"
+        return path_to(resource, self.namespace)
 
     def call(
         self,

@@ -16,7 +16,7 @@ The rest of each annotation key is the Secret's default name.
 def secret_name(cluster: Cluster, default: str) -> str:
     """Return the actual name of the Secret whose default name is `default`. Helm values may have renamed it."""
     try:
-        settings = cluster.call("GET", f"/api/v1/namespaces/{cluster.namespace}/configmaps/{CONFIG_MAP}")
+        settings = cluster.get("configmaps", CONFIG_MAP)
     except (NotFound, Forbidden):
         return default
     return str((settings["metadata"].get("annotations") or {}).get(PREFIX + default, default))
