@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from eventsources.manifest import manifest
 from workflows.security import events_pod
 
 NAME = "calendar"
@@ -23,14 +24,11 @@ def build() -> dict[str, Any]:
         "catchup": {"enabled": True, "maxDuration": "1h"},
         "configMap": {"name": LAST_EVENTS},
     }
-    return {
-        "apiVersion": "argoproj.io/v1alpha1",
-        "kind": "EventSource",
-        "metadata": {"name": NAME, "labels": {"app.kubernetes.io/part-of": "tiphys", "tiphys.dev/part": "events"}},
-        "spec": {
-            "template": events_pod("tiphys-calendar"),
-            "calendar": {
-                WEEKLY_GAME_DAY: {"schedule": "0 10 * * 3", "timezone": "UTC", "persistence": persistence},
-            },
+    return manifest(
+        "EventSource",
+        NAME,
+        template=events_pod("tiphys-calendar"),
+        calendar={
+            WEEKLY_GAME_DAY: {"schedule": "0 10 * * 3", "timezone": "UTC", "persistence": persistence},
         },
-    }
+    )

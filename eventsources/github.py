@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from eventsources.manifest import manifest, source_patch
 from eventsources.runbooks import PORT, with_tls
 from workflows.security import events_pod
 
@@ -29,29 +30,26 @@ LARGEST_BODY = 128 * 1024
 
 
 def build() -> dict[str, Any]:
-    return {
-        "apiVersion": "argoproj.io/v1alpha1",
-        "kind": "EventSource",
-        "metadata": {"name": NAME, "labels": {"app.kubernetes.io/part-of": "tiphys", "tiphys.dev/part": "events"}},
-        "spec": {
-            "template": events_pod(),
-            "service": {"ports": [{"port": PORT, "targetPort": PORT}]},
-            "github": {
-                EVENT: {
-                    "webhook": {
-                        "endpoint": ENDPOINT,
-                        "method": "POST",
-                        "port": str(PORT),
-                        "maxPayloadSize": LARGEST_BODY,
-                    },
-                    "webhookSecret": SECRET,
-                    "contentType": "json",
-                    "events": ["repository_dispatch"],
-                    "repositories": [{"owner": OWNER, "names": [REPOSITORY]}],
-                }
-            },
+    return manifest(
+        "EventSource",
+        NAME,
+        template=events_pod(),
+        service={"ports": [{"port": PORT, "targetPort": PORT}]},
+        github={
+            EVENT: {
+                "webhook": {
+                    "endpoint": ENDPOINT,
+                    "method": "POST",
+                    "port": str(PORT),
+                    "maxPayloadSize": LARGEST_BODY,
+                },
+                "webhookSecret": SECRET,
+                "contentType": "json",
+                "events": ["repository_dispatch"],
+                "repositories": [{"owner": OWNER, "names": [REPOSITORY]}],
+            }
         },
-    }
+    )
 
 
 def patches() -> dict[str, dict[str, Any]]:
@@ -59,10 +57,5 @@ def patches() -> dict[str, dict[str, Any]]:
     github = build()["spec"]["github"][EVENT]
     # Argo's schema requires `events` on every hook, even in a patch.
     patched = {"webhook": with_tls(github["webhook"]), "events": github["events"]}
-    patch = {
-        "apiVersion": "argoproj.io/v1alpha1",
-        "kind": "EventSource",
-        "metadata": {"name": NAME},
-        "spec": {"github": {EVENT: patched}},
-    }
+    patch = source_patch(NAME, github={EVENT: patched})
     return {"webhook-tls/component/github.yaml": patch}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+from eventsources.manifest import manifest, source_patch
 from eventsources.triggerable import Runbook, triggerable
 from workflows.security import events_pod
 
@@ -45,12 +46,7 @@ def patches() -> dict[str, dict[str, Any]]:
     uses the settings of whichever endpoint starts first.
     """
     webhooks = {name: with_tls(webhook) for name, webhook in build()["spec"]["webhook"].items()}
-    patch = {
-        "apiVersion": "argoproj.io/v1alpha1",
-        "kind": "EventSource",
-        "metadata": {"name": NAME},
-        "spec": {"webhook": webhooks},
-    }
+    patch = source_patch(NAME, webhook=webhooks)
     return {"webhook-tls/component/eventsource.yaml": patch}
 
 
@@ -71,13 +67,10 @@ def _endpoint(name: str) -> dict[str, Any]:
 
 def event_source(runbooks: Iterable[Runbook]) -> dict[str, Any]:
     endpoints = {runbook.name: _endpoint(runbook.name) for runbook in runbooks}
-    return {
-        "apiVersion": "argoproj.io/v1alpha1",
-        "kind": "EventSource",
-        "metadata": {"name": NAME, "labels": {"app.kubernetes.io/part-of": "tiphys", "tiphys.dev/part": "events"}},
-        "spec": {
-            "template": events_pod(),
-            "service": {"ports": [{"port": PORT, "targetPort": PORT}]},
-            "webhook": endpoints,
-        },
-    }
+    return manifest(
+        "EventSource",
+        NAME,
+        template=events_pod(),
+        service={"ports": [{"port": PORT, "targetPort": PORT}]},
+        webhook=endpoints,
+    )

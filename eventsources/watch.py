@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from eventsources.manifest import manifest
 from steps.check_cluster import triggers
 from workflows.security import events_pod
 
@@ -36,9 +37,6 @@ def build() -> dict[str, Any]:
     # The hourly check sends a test event by labelling its own pod.
     labelled = [{"key": triggers.LABEL, "operation": "exists", "value": ""}]
     probe = servers | {"eventTypes": ["ADD", "UPDATE"], "filter": {"labels": labelled}}
-    return {
-        "apiVersion": "argoproj.io/v1alpha1",
-        "kind": "EventSource",
-        "metadata": {"name": NAME, "labels": {"app.kubernetes.io/part-of": "tiphys", "tiphys.dev/part": "events"}},
-        "spec": {"template": events_pod("tiphys-watch"), "resource": {EVENT: servers, triggers.EVENT: probe}},
-    }
+    return manifest(
+        "EventSource", NAME, template=events_pod("tiphys-watch"), resource={EVENT: servers, triggers.EVENT: probe}
+    )

@@ -11,6 +11,7 @@ from typing import Any
 
 from eventsources import runbooks as webhook
 from eventsources import watch
+from eventsources.manifest import manifest
 from eventsources.triggerable import Runbook
 from sensors.probe import with_probe
 from sensors.runbooks import SERVICE_ACCOUNT, trigger
@@ -31,22 +32,19 @@ def build() -> dict[str, Any]:
 
 
 def _sensor() -> dict[str, Any]:
-    return {
-        "apiVersion": "argoproj.io/v1alpha1",
-        "kind": "Sensor",
-        "metadata": {"name": "alerts", "labels": {"app.kubernetes.io/part-of": "tiphys", "tiphys.dev/part": "events"}},
-        "spec": {
-            "template": events_pod(SERVICE_ACCOUNT),
-            "dependencies": [
-                _dependency(dispatch_alerts.NAME, webhook.NAME, webhook.ALERTS, "alerts.lua"),
-                _dependency(dispatch_failure.NAME, watch.NAME, watch.EVENT, "failure.lua"),
-            ],
-            "triggers": [
-                _trigger(dispatch_alerts.dispatch_alerts, dispatch_alerts.TRIGGER),
-                _trigger(dispatch_failure.dispatch_failure, dispatch_failure.TRIGGER),
-            ],
-        },
-    }
+    return manifest(
+        "Sensor",
+        "alerts",
+        template=events_pod(SERVICE_ACCOUNT),
+        dependencies=[
+            _dependency(dispatch_alerts.NAME, webhook.NAME, webhook.ALERTS, "alerts.lua"),
+            _dependency(dispatch_failure.NAME, watch.NAME, watch.EVENT, "failure.lua"),
+        ],
+        triggers=[
+            _trigger(dispatch_alerts.dispatch_alerts, dispatch_alerts.TRIGGER),
+            _trigger(dispatch_failure.dispatch_failure, dispatch_failure.TRIGGER),
+        ],
+    )
 
 
 def _dependency(name: str, source: str, event: str, script: str) -> dict[str, Any]:

@@ -12,6 +12,7 @@ from typing import Any
 
 from eventsources.calendar import NAME as EVENT_SOURCE
 from eventsources.calendar import WEEKLY_GAME_DAY
+from eventsources.manifest import manifest
 from sensors.delivery import dead_letter, delivery
 from sensors.probe import with_probe
 from sensors.runbooks import SERVICE_ACCOUNT
@@ -28,27 +29,21 @@ def build() -> dict[str, Any]:
 def sensor(starts: dict[str, str]) -> dict[str, Any]:
     """Return a Sensor that starts the given WorkflowTemplate each time an event fires."""
     occasion = Path(__file__).with_name("occasion.lua").read_text()
-    return {
-        "apiVersion": "argoproj.io/v1alpha1",
-        "kind": "Sensor",
-        "metadata": {
-            "name": EVENT_SOURCE,
-            "labels": {"app.kubernetes.io/part-of": "tiphys", "tiphys.dev/part": "events"},
-        },
-        "spec": {
-            "template": events_pod(SERVICE_ACCOUNT),
-            "dependencies": [
-                {
-                    "name": event,
-                    "eventSourceName": EVENT_SOURCE,
-                    "eventName": event,
-                    "transform": {"script": occasion},
-                }
-                for event in starts
-            ],
-            "triggers": [_trigger(event, template) for event, template in starts.items()],
-        },
-    }
+    return manifest(
+        "Sensor",
+        EVENT_SOURCE,
+        template=events_pod(SERVICE_ACCOUNT),
+        dependencies=[
+            {
+                "name": event,
+                "eventSourceName": EVENT_SOURCE,
+                "eventName": event,
+                "transform": {"script": occasion},
+            }
+            for event in starts
+        ],
+        triggers=[_trigger(event, template) for event, template in starts.items()],
+    )
 
 
 def _trigger(event: str, template: str) -> dict[str, Any]:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from eventsources.github import EVENT, NAME, OVERLAY, OWNER, REPOSITORY
+from eventsources.manifest import manifest
 from eventsources.triggerable import Runbook, triggerable
 from sensors import lua
 from sensors.probe import with_probe
@@ -37,16 +38,13 @@ def sensor(runbooks: Iterable[Runbook], repository: str = f"{OWNER}/{REPOSITORY}
         DISPATCH: Path(__file__).with_name("dispatch.lua").read_text(),
         OURS: repository,
     }
-    return {
-        "apiVersion": "argoproj.io/v1alpha1",
-        "kind": "Sensor",
-        "metadata": {"name": NAME, "labels": {"app.kubernetes.io/part-of": "tiphys", "tiphys.dev/part": "events"}},
-        "spec": {
-            "template": events_pod(SERVICE_ACCOUNT, variables | scripts),
-            "dependencies": [_dependency(runbook) for runbook in known],
-            "triggers": [trigger(runbook, "github") for runbook in known],
-        },
-    }
+    return manifest(
+        "Sensor",
+        NAME,
+        template=events_pod(SERVICE_ACCOUNT, variables | scripts),
+        dependencies=[_dependency(runbook) for runbook in known],
+        triggers=[trigger(runbook, "github") for runbook in known],
+    )
 
 
 def _dependency(runbook: Runbook) -> dict[str, Any]:

@@ -11,6 +11,7 @@ import json
 from collections.abc import Iterable
 from typing import Any
 
+from eventsources.manifest import manifest
 from eventsources.runbooks import NAME as EVENT_SOURCE
 from eventsources.triggerable import Runbook, triggerable
 from sensors.delivery import dead_letter, delivery
@@ -31,19 +32,13 @@ def sensor(runbooks: Iterable[Runbook]) -> dict[str, Any]:
     for runbook in runbooks:
         dependencies.append(_dependency(runbook))
         triggers.append(trigger(runbook, "webhook"))
-    return {
-        "apiVersion": "argoproj.io/v1alpha1",
-        "kind": "Sensor",
-        "metadata": {
-            "name": "runbooks",
-            "labels": {"app.kubernetes.io/part-of": "tiphys", "tiphys.dev/part": "events"},
-        },
-        "spec": {
-            "template": events_pod(SERVICE_ACCOUNT, environment()),
-            "dependencies": dependencies,
-            "triggers": triggers,
-        },
-    }
+    return manifest(
+        "Sensor",
+        "runbooks",
+        template=events_pod(SERVICE_ACCOUNT, environment()),
+        dependencies=dependencies,
+        triggers=triggers,
+    )
 
 
 def _dependency(runbook: Runbook) -> dict[str, Any]:

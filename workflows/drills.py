@@ -26,6 +26,7 @@ from workflows.pack import (
     artifact_name,
     call,
     container,
+    output_of,
     prefix_input,
     runbook,
     workflow_parameters,
@@ -109,17 +110,10 @@ def drill_template(
             call(drill_late_report, late_report, when=AFTER_FAILURE)
             # If the drill succeeded but the undo step failed, repeat the undo step. If it fails again, the run fails.
             call(drill_undo, undo, name="drill-undo-again", when=_SUCCEEDED_WITHOUT_UNDO)
-        preflight_outputs = f"{{{{steps.{preflight.name}.outputs.parameters"
         with Steps(name=name):
-            call(preflight, preflight_container)
-            Step(name="approval", template=approval.name, when=f"{preflight_outputs}.needs-approval}}}} == true")
-            arguments = [Parameter(name=each, value=f"{preflight_outputs}.{each}}}}}") for each in found]
-            Step(
-                name="drill",
-                template=drill.name,
-                arguments=arguments or None,
-                when=f"{preflight_outputs}.go}}}} == true",
-            )
+            proceeds = call_preflight(preflight, preflight_container, approval)
+            arguments = [Parameter(name=each, value=output_of(preflight, each)) for each in found]
+            Step(name="drill", template=drill.name, arguments=arguments or None, when=proceeds)
     return template
 
 
@@ -141,6 +135,13 @@ def approval_of(question: str) -> Steps:
         answer = Parameter(name="approve", value="{{steps.form.outputs.parameters.approve}}")
         Step(name="answer", template=approval.name, arguments=[answer])
     return steps
+
+
+def call_preflight(preflight: StepCommand, template: Container, approval: Steps) -> str:
+    """Add a preflight step and the approval that it may ask for. Return the `when` condition for the actual work."""
+    call(preflight, template)
+    Step(name="approval", template=approval.name, when=f"{output_of(preflight, 'needs-approval')} == true")
+    return f"{output_of(preflight, 'go')} == true"
 
 
 def told_folder(step: Container) -> Container:

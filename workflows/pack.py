@@ -239,6 +239,11 @@ def call(
     return Step(name=name or str(command.name), template=template.name, arguments=arguments, when=when)
 
 
+def output_of(command: StepCommand, name: str) -> str:
+    """Return the Argo variable for an output parameter of the step that `call` added for `command`."""
+    return f"{{{{steps.{command.name}.outputs.parameters.{name}}}}}"
+
+
 def workflow_parameters(commands: Iterable[StepCommand]) -> list[ParameterModel]:
     """Return the union of the commands' options as workflow parameters.
 

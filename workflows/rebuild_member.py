@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from hera.workflows import Step, Steps, WorkflowTemplate
+from hera.workflows import Steps, WorkflowTemplate
 
 from steps.rebuild_member.step import rebuild_member, rebuild_preflight
 from steps.undo.step import drill_undo
-from workflows.drills import approval_of
+from workflows.drills import approval_of, call_preflight
 from workflows.overrides import AFTER_FAILURE
-from workflows.pack import call, container, runbook, workflow_parameters
+from workflows.pack import call, container, output_of, runbook, workflow_parameters
 from workflows.sizes import READING
 
 DESCRIPTION = """\
@@ -22,10 +22,6 @@ needs an approval. `dry-run` shows the plan.
 
 PLANNED = ("claim-uid", "errant-gtids")
 """Names of the preflight outputs that identify the data to discard. The rebuild step discards only that data."""
-
-
-def _planned(name: str) -> str:
-    return f"{{{{steps.{rebuild_preflight.name}.outputs.parameters.{name}}}}}"
 
 
 def build() -> WorkflowTemplate:
@@ -48,8 +44,7 @@ def build() -> WorkflowTemplate:
             # Skip cleaning up the test-write table `tiphys.ledger`, because a rebuild does not write to it.
             call(drill_undo, undo, when=AFTER_FAILURE, values={"keep-ledger": "true"})
         with Steps(name="rebuild"):
-            call(rebuild_preflight, preflight)
-            Step(name="approval", template=approval.name, when=f"{_planned('needs-approval')} == true")
-            values = {name: _planned(name) for name in PLANNED}
-            call(rebuild_member, rebuild, when=f"{_planned('go')} == true", values=values)
+            proceeds = call_preflight(rebuild_preflight, preflight, approval)
+            values = {name: output_of(rebuild_preflight, name) for name in PLANNED}
+            call(rebuild_member, rebuild, when=proceeds, values=values)
     return template

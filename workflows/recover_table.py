@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from hera.workflows import Step, Steps, WorkflowTemplate
+from hera.workflows import Steps, WorkflowTemplate
 
 from steps.recover_table.cleanup import recover_remove
 from steps.recover_table.step import recover_preflight, recover_table
-from workflows.drills import approval_of
-from workflows.pack import call, container, runbook, workflow_parameters
+from workflows.drills import approval_of, call_preflight
+from workflows.pack import call, container, output_of, runbook, workflow_parameters
 from workflows.sizes import MOVING, READING
 
 DESCRIPTION = """\
@@ -18,10 +18,6 @@ copy is checked against the scratch server, which is always removed.
 With `replace`, the tables are swapped in atomically with their triggers and foreign keys, even if they were dropped.
 The old tables are kept and compared. A production cluster then needs an approval. `dry-run` shows the plan.
 """
-
-
-def _planned(name: str) -> str:
-    return f"{{{{steps.{recover_preflight.name}.outputs.parameters.{name}}}}}"
 
 
 def build() -> WorkflowTemplate:
@@ -42,7 +38,6 @@ def build() -> WorkflowTemplate:
         with Steps(name="afterwards"):
             call(recover_remove, remove, when="{{workflow.parameters.dry-run}} != true")
         with Steps(name="recover"):
-            call(recover_preflight, preflight)
-            Step(name="approval", template=approval.name, when=f"{_planned('needs-approval')} == true")
-            call(recover_table, recover, when=f"{_planned('go')} == true", values={"request": _planned("request")})
+            proceeds = call_preflight(recover_preflight, preflight, approval)
+            call(recover_table, recover, when=proceeds, values={"request": output_of(recover_preflight, "request")})
     return template

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from hera.workflows import Step, Steps, WorkflowTemplate
+from hera.workflows import Steps, WorkflowTemplate
 
 from steps.undo.step import drill_undo
 from steps.undo_transaction.step import undo_preflight, undo_transaction
-from workflows.drills import approval_of, told_folder
+from workflows.drills import approval_of, call_preflight, told_folder
 from workflows.overrides import AFTER_FAILURE
 from workflows.pack import call, container, runbook, workflow_parameters
 from workflows.sizes import MOVING
@@ -19,10 +19,6 @@ A row that has changed again since is a conflict, and is never overwritten. The 
 tables that were altered since, and cascades that were not logged; use `recover-table` for those. A production cluster
 needs an approval.
 """
-
-
-def _planned(name: str) -> str:
-    return f"{{{{steps.{undo_preflight.name}.outputs.parameters.{name}}}}} == true"
 
 
 def build() -> WorkflowTemplate:
@@ -46,7 +42,6 @@ def build() -> WorkflowTemplate:
         with Steps(name="afterwards"):
             call(drill_undo, clean_up, when=AFTER_FAILURE, values={"keep-ledger": "false"})
         with Steps(name="undo"):
-            call(undo_preflight, preflight)
-            Step(name="approval", template=approval.name, when=_planned("needs-approval"))
-            call(undo_transaction, apply, when=_planned("go"))
+            proceeds = call_preflight(undo_preflight, preflight, approval)
+            call(undo_transaction, apply, when=proceeds)
     return template
