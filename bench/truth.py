@@ -37,7 +37,7 @@ from steps.undo.step import drill_undo
 from steps.workload.attempts import Outcome
 from steps.workload.verification import verify
 from tiphys.local.process.launch import main_process
-from tiphys.local.process.proc_stat import read_stat
+from tiphys.local.process.processes import read_stat
 from tiphys.local.process.settings import NAMESPACE, Settings
 
 FROZEN_SECONDS = 3.0

@@ -15,7 +15,7 @@ from chaos_parts.platform import Platform
 from steps.polling import poll
 from tiphys.local.platform.record import Record
 from tiphys.local.process.launch import main_process
-from tiphys.local.process.proc_stat import read_stat
+from tiphys.local.process.processes import read_stat
 from tiphys.local.process.settings import PLATFORM_VARIABLE
 
 

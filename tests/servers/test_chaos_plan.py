@@ -57,7 +57,7 @@ def test_kill_requires_matching_platform_and_start_time(tmp_path: Path) -> None:
     from chaos_parts.platform import Platform
     from chaos_parts.processes import Victim, kill
 
-    from tiphys.local.process.proc_stat import read_stat
+    from tiphys.local.process.processes import read_stat
     from tiphys.local.process.settings import PLATFORM_VARIABLE
 
     platform = Platform.__new__(Platform)

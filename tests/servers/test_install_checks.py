@@ -13,12 +13,12 @@ from test_install_local import settings as settings
 from test_undelivered import letter, run
 
 from tiphys.install import (
+    check_argo,
     check_cluster,
     check_controllers,
     check_events,
     check_images,
     check_s3,
-    check_settings,
     pack,
     ready,
     upstream,
@@ -143,9 +143,7 @@ def test_bus_version_unsupported_by_argo_events_is_an_error(kube: Kube) -> None:
         for item in objects:
             if item["kind"] == "EventBus" and version:
                 item["spec"]["jetstream"]["version"] = version
-        return list(
-            check_settings.bus_version(kube, check_controllers.find_controllers(kube, upstream.EVENTS), objects)
-        )
+        return list(check_argo.bus_version(kube, check_controllers.find_controllers(kube, upstream.EVENTS), objects))
 
     assert check("2.10.29") == [], "the version list cannot be read"
     controller["spec"]["template"]["spec"]["volumes"][0]["configMap"]["name"] = "ae-controller-manager"
@@ -159,7 +157,7 @@ def test_bus_version_unsupported_by_argo_events_is_an_error(kube: Kube) -> None:
 @pytest.mark.usefixtures("no_controllers")
 def test_default_requeue_time_produces_advice_and_no_warning(kube: Kube) -> None:
     def check() -> list[Finding]:
-        return list(check_settings.requeue_time(check_controllers.find_controllers(kube, upstream.WORKFLOWS)))
+        return list(check_argo.requeue_time(check_controllers.find_controllers(kube, upstream.WORKFLOWS)))
 
     assert check() == [], "no controller was found"
     controller = deployment("argo-wf-controller", "quay.io/argoproj/workflow-controller:v4.1.2", 1)

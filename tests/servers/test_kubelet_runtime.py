@@ -14,7 +14,7 @@ from tiphys.local.kubelet import processes, runtime
 from tiphys.local.kubelet.processes import CONTAINER_VARIABLE, members
 from tiphys.local.kubelet.runtime import ContainerProcess, new_container_id
 from tiphys.local.process.launch import Launch, main_process
-from tiphys.local.process.proc_stat import is_running, parse_stat, read_stat
+from tiphys.local.process.processes import is_running, parse_stat, read_stat
 
 
 def run(folder: Path, *argv: str, **env: str) -> ContainerProcess:

@@ -11,8 +11,7 @@ import pytest
 
 from tiphys.local.mysql import debian_packages
 from tiphys.local.mysql import packages as mysql_packages
-from tiphys.local.mysql.debian_packages import DownloadFailed
-from tiphys.local.mysql.debian_sources import Source, archive_sources, one_line_sources, stanza_sources
+from tiphys.local.mysql.debian_packages import DownloadFailed, Source, archive_sources, one_line_sources, stanza_sources
 from tiphys.local.mysql.packages import MySQLUnavailable
 
 STANZAS = """\

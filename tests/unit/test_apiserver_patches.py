@@ -8,10 +8,8 @@ import pytest
 
 from tiphys.local.api.errors import ApiError
 from tiphys.local.api.registry import by_plural
-from tiphys.local.apiserver.apply import server_side_apply
-from tiphys.local.apiserver.fields import fields_of, from_fields_v1, to_fields_v1
-from tiphys.local.apiserver.patches import JSON, MERGE, STRATEGIC, patched
-from tiphys.local.apiserver.strategic import strategic_merge
+from tiphys.local.apiserver.apply import fields_of, from_fields_v1, server_side_apply, to_fields_v1
+from tiphys.local.apiserver.patches import JSON, MERGE, STRATEGIC, patched, strategic_merge
 from tiphys.merge_patch import merge
 
 PODS, CLUSTERS = by_plural("pods"), by_plural("innodbclusters")

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from tiphys.local.api.label_selectors import selects
-from tiphys.local.controllers import disruption, job, statefulset_plan
-from tiphys.local.controllers.deployment_plan import Scale, next_scales, recreate_scales, surge_and_unavailable
+from tiphys.local.controllers import disruption, job, statefulset
+from tiphys.local.controllers.deployment import Scale, next_scales, recreate_scales, surge_and_unavailable
 from tiphys.local.controllers.endpoints import subsets
 from tiphys.local.controllers.placement import place
 from tiphys.local.controllers.replicaset import removal_order
@@ -144,18 +144,18 @@ def stateful(replicas: int, policy: str = "Parallel", **extra: Any) -> dict[str,
 CLAIMS = {f"data-db-{n}" for n in range(9)}
 
 
-def names(found: statefulset_plan.Plan) -> tuple[list[str], list[str]]:
+def names(found: statefulset.Plan) -> tuple[list[str], list[str]]:
     created = [item["metadata"]["name"] for item in found.create]
     return created, [item["metadata"]["name"] for item, _ in found.delete]
 
 
 def member(number: int, owner: dict[str, Any], **extra: Any) -> dict[str, Any]:
-    labels = {"app": "db", statefulset_plan.REVISION: extra.pop("revision", statefulset_plan.revision(owner))}
+    labels = {"app": "db", statefulset.REVISION: extra.pop("revision", statefulset.revision(owner))}
     return pod(f"db-{number}", "node-1", labels=labels, **extra)
 
 
 def test_parallel_statefulset_creates_all_pods_and_claims_at_once() -> None:
-    found = statefulset_plan.plan(stateful(3), [], {"data-db-1"})
+    found = statefulset.plan(stateful(3), [], {"data-db-1"})
     assert names(found) == (["db-0", "db-1", "db-2"], [])
     assert [claim["metadata"]["name"] for claim in found.claims] == ["data-db-0", "data-db-2"]
     first = found.create[0]
@@ -167,15 +167,15 @@ def test_parallel_statefulset_creates_all_pods_and_claims_at_once() -> None:
 
 def test_an_ordered_set_waits_for_each_pod_and_scales_down_from_the_highest() -> None:
     ordered = stateful(3, "OrderedReady")
-    assert names(statefulset_plan.plan(ordered, [], CLAIMS)) == (["db-0"], [])
-    assert names(statefulset_plan.plan(ordered, [member(0, ordered, ready=False)], CLAIMS)) == ([], [])
-    assert names(statefulset_plan.plan(ordered, [member(0, ordered)], CLAIMS)) == (["db-1"], [])
+    assert names(statefulset.plan(ordered, [], CLAIMS)) == (["db-0"], [])
+    assert names(statefulset.plan(ordered, [member(0, ordered, ready=False)], CLAIMS)) == ([], [])
+    assert names(statefulset.plan(ordered, [member(0, ordered)], CLAIMS)) == (["db-1"], [])
     smaller = stateful(1, "OrderedReady")
     pods = [member(number, smaller) for number in range(3)]
-    assert names(statefulset_plan.plan(smaller, pods, CLAIMS)) == ([], ["db-2"])
+    assert names(statefulset.plan(smaller, pods, CLAIMS)) == ([], ["db-2"])
     pods[2]["metadata"]["deletionTimestamp"] = "2026-11-21T12:00:00Z"
-    assert names(statefulset_plan.plan(smaller, pods, CLAIMS)) == ([], [])
-    assert names(statefulset_plan.plan(stateful(1), pods[:2] + [member(10, smaller)], CLAIMS)) == (
+    assert names(statefulset.plan(smaller, pods, CLAIMS)) == ([], [])
+    assert names(statefulset.plan(stateful(1), pods[:2] + [member(10, smaller)], CLAIMS)) == (
         [],
         ["db-10", "db-1"],
     )
@@ -184,30 +184,30 @@ def test_an_ordered_set_waits_for_each_pod_and_scales_down_from_the_highest() ->
 def test_failed_pods_are_replaced_and_terminating_ones_waited_for() -> None:
     owner = stateful(2)
     failed = [member(0, owner, phase="Failed", ready=False), member(1, owner, deleted=True)]
-    assert names(statefulset_plan.plan(owner, failed, CLAIMS)) == ([], ["db-0"])
+    assert names(statefulset.plan(owner, failed, CLAIMS)) == ([], ["db-0"])
 
 
 def test_a_new_template_rolls_from_the_highest_one_at_a_time() -> None:
     owner = stateful(3)
     old = [member(number, owner, revision="db-old") for number in range(3)]
-    assert names(statefulset_plan.plan(owner, old, CLAIMS)) == ([], ["db-2"])
+    assert names(statefulset.plan(owner, old, CLAIMS)) == ([], ["db-2"])
     half = [*old[:2], member(2, owner, ready=False)]
-    assert names(statefulset_plan.plan(owner, half, CLAIMS)) == ([], [])
+    assert names(statefulset.plan(owner, half, CLAIMS)) == ([], [])
     half[2] = member(2, owner)
-    assert names(statefulset_plan.plan(owner, half, CLAIMS)) == ([], ["db-1"])
+    assert names(statefulset.plan(owner, half, CLAIMS)) == ([], ["db-1"])
     parted = stateful(3, updateStrategy={"type": "RollingUpdate", "rollingUpdate": {"partition": 2}})
-    assert names(statefulset_plan.plan(parted, half, CLAIMS)) == ([], [])
-    assert names(statefulset_plan.plan(stateful(3, updateStrategy={"type": "OnDelete"}), old, CLAIMS)) == ([], [])
+    assert names(statefulset.plan(parted, half, CLAIMS)) == ([], [])
+    assert names(statefulset.plan(stateful(3, updateStrategy={"type": "OnDelete"}), old, CLAIMS)) == ([], [])
 
 
 def test_statefulset_status_counts_pods_by_readiness_and_revision() -> None:
     owner = stateful(3)
     pods = [member(0, owner), member(1, owner, ready=False), member(2, owner, revision="db-old")]
     owner["status"] = {"currentRevision": "db-old"}
-    status = statefulset_plan.status(owner, pods)
+    status = statefulset.status(owner, pods)
     assert (status["replicas"], status["readyReplicas"], status["updatedReplicas"]) == (3, 2, 2)
     assert (status["currentRevision"], status["currentReplicas"], status["observedGeneration"]) == ("db-old", 1, 3)
-    done = statefulset_plan.status(owner, [member(number, owner) for number in range(3)])
+    done = statefulset.status(owner, [member(number, owner) for number in range(3)])
     assert done["currentRevision"] == done["updateRevision"]
 
 

@@ -22,9 +22,9 @@ from tiphys.local.operator.decide import (
     decide,
     seeds,
 )
-from tiphys.local.operator.desired_metadata import LOST_SECONDS, desired_metadata, lost_routers
 from tiphys.local.operator.diagnose import diagnose, has_many_primaries, observed_states
 from tiphys.local.operator.member import Member
+from tiphys.local.operator.metadata_updates import LOST_SECONDS, desired_metadata, lost_routers
 from tiphys.local.operator.publish import membership
 
 ALL = peers(0, m0="ONLINE", m1="ONLINE", m2="ONLINE")

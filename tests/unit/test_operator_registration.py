@@ -8,9 +8,9 @@ from typing import Any
 from operator_help import address, inside, member, peers, uuid
 
 from tiphys.local.innodbcluster.metadata import ClusterMetadata, Instance
-from tiphys.local.operator.desired_metadata import desired_metadata
 from tiphys.local.operator.diagnose import Diagnosis, diagnose
 from tiphys.local.operator.member import Member
+from tiphys.local.operator.metadata_updates import desired_metadata
 from tiphys.local.operator.registration import RETRY_SECONDS, Registrations, is_blind
 
 REGISTER_SECONDS = 3.0

@@ -16,7 +16,7 @@ from steps.mysql.topology import Member, View, majority_topology
 from steps.rebuild_member.plan import ACCEPTABLE, Facts, describe_plan, parse_accepted, refusals, resolve_member
 from steps.rebuild_member.result import stale_rows
 from tiphys.documentation import runbooks_page
-from tiphys.local.controllers import statefulset_plan
+from tiphys.local.controllers import statefulset
 from workflows import rebuild_member
 
 SOURCE = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa"
@@ -148,5 +148,5 @@ def test_runbook_is_listed_for_users_but_no_event_can_start_it() -> None:
 
 def test_statefulset_creates_no_pod_while_its_claim_is_being_deleted() -> None:
     """Kubernetes 1.36.3 reported "pvc datadir-mycluster-0 is being deleted" until the claim was gone."""
-    found = statefulset_plan.plan(stateful(2), [], CLAIMS, {"data-db-1"})
+    found = statefulset.plan(stateful(2), [], CLAIMS, {"data-db-1"})
     assert names(found) == (["db-0"], []) and found.blocked == [("db-1", "data-db-1")]

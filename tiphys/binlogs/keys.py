@@ -13,9 +13,8 @@ from decimal import Decimal, InvalidOperation
 from steps.binlogs.row_images import Row
 from steps.binlogs.times import InvalidTime, parse_timestamp
 from tiphys.binlogs import table_layout as types
-from tiphys.binlogs.cells import binary_string, decode
+from tiphys.binlogs.cells import UTC_SUFFIX, binary_string, decode
 from tiphys.binlogs.charsets import BINARY, collation_names
-from tiphys.binlogs.scalars import UTC_SUFFIX
 from tiphys.binlogs.table_layout import Field, Layout
 
 _Test = Callable[[bytes], bool]

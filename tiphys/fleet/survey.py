@@ -14,11 +14,10 @@ from steps.health.declared import judge_declaration
 from steps.health.finding import OK, UNKNOWN
 from steps.kube.client import Object
 from steps.kube.declared import CONFIG_MAP
-from tiphys.fleet.buckets import Buckets
 from tiphys.fleet.namespaces import Namespace, find_namespaces, list_clusters, read_namespace
 from tiphys.fleet.row import DETAILS, MISSING, Result, Row
 from tiphys.fleet.runs import health_of, last_drill
-from tiphys.fleet.stored import StoredCluster
+from tiphys.fleet.stored import Buckets, StoredCluster
 from tiphys.runs.api import Cluster
 from tiphys.runs.errors import ToolError
 

@@ -18,7 +18,6 @@ from tiphys.install import (
     check_overlays,
     check_rights,
     check_s3,
-    check_settings,
     instance,
     upstream,
 )
@@ -54,9 +53,9 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
         if not kinds.blocks:
             yield check_controllers.check(events if part is upstream.EVENTS else kube, part, controllers[part.word])
     yield from check_argo.check(kube, configs, instance_id, seen_all=not workflows.spaces)
-    yield from check_settings.requeue_time(controllers[upstream.WORKFLOWS.word])
+    yield from check_argo.requeue_time(controllers[upstream.WORKFLOWS.word])
     if sources:
-        yield from check_settings.bus_version(kube, controllers[upstream.EVENTS.word], objects)
+        yield from check_argo.bus_version(kube, controllers[upstream.EVENTS.word], objects)
     yield check_cluster.storage_class(kube)
     is_shared = events.namespace != kube.namespace
     with_bus = bool(sources) and not is_shared

@@ -6,8 +6,20 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps.health.backup_limit import BACKUP_DUE_HOURS
-from tiphys.monitoring.checks import existing, last_check, missing_backups, reported, stale_backups
-from tiphys.monitoring.queries import KEPT, by_namespace, latest, most, schedule_age, series, with_cluster
+from tiphys.monitoring.queries import (
+    KEPT,
+    by_namespace,
+    existing,
+    last_check,
+    latest,
+    missing_backups,
+    most,
+    reported,
+    schedule_age,
+    series,
+    stale_backups,
+    with_cluster,
+)
 
 PAGE = "../examples/prometheus-rule.yaml"
 """Path of the generated PrometheusRule file, relative to manifests/base."""

@@ -7,8 +7,21 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from tiphys.monitoring.checks import backup_age, backup_limit, existing, last_check, reported
-from tiphys.monitoring.queries import KEPT, added, by_namespace, latest, most, schedule_age, series, with_cluster
+from tiphys.monitoring.queries import (
+    KEPT,
+    added,
+    backup_age,
+    backup_limit,
+    by_namespace,
+    existing,
+    last_check,
+    latest,
+    most,
+    reported,
+    schedule_age,
+    series,
+    with_cluster,
+)
 
 PAGE = "../grafana/tiphys.json"
 """Path of the generated Grafana dashboard, relative to manifests/base."""

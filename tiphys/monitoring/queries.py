@@ -1,7 +1,9 @@
-"""PromQL builders that accept only the metric names and labels that the templates emit."""
+"""PromQL builders that accept only the metric names and labels that the templates emit, and the shared queries."""
 
 from __future__ import annotations
 
+from steps.check_cluster.cluster_metrics import NO_BACKUP
+from steps.health.backup_limit import BACKUP_DUE_HOURS
 from workflows.metrics import METRICS
 
 CLUSTER = ("cluster_namespace", "cluster")
@@ -12,6 +14,17 @@ LABELS: dict[str, frozenset[str]] = {}
 """Label names for each metric, keyed by Prometheus metric name."""
 for _metric in METRICS:
     LABELS[_metric.seen_as] = LABELS.get(_metric.seen_as, frozenset()) | frozenset(_metric.all_labels)
+
+RECENT = "1d"
+"""Lookback window for the result of a health check.
+
+Argo's controller loses its metrics when it restarts, so queries look back for the value from before the restart.
+"""
+
+_KEYS = ", ".join(CLUSTER)
+_SEEN = "tiphys_cluster_seen_timestamp_seconds"
+_BACKUP_RUN = "tiphys_backup_timestamp_seconds"
+_IN_BUCKET = "tiphys_cluster_backup_timestamp_seconds"
 
 
 def series(name: str, **matchers: str) -> str:
@@ -75,3 +88,79 @@ def added(selector: str, lasting: str) -> str:
     grown = f"round(increase({selector}[{lasting}]))"
     first = f"(min_over_time({selector}[{lasting}]) unless {selector} offset {lasting})"
     return f"({grown} + {first}) or {first} or {grown}"
+
+
+def _recent(selector: str) -> str:
+    return f"last_over_time({selector}[{RECENT}])"
+
+
+def last_check(window: str = KEPT, **matchers: str) -> str:
+    """Return a query for the start time of the last hourly health check in each namespace."""
+    return by_namespace(f"last_over_time({series('tiphys_check_timestamp_seconds', **matchers)}[{window}])")
+
+
+def existing(expression: str) -> str:
+    """Return `expression` without the series of deleted clusters.
+
+    A cluster is considered deleted if an earlier check found it but the last hourly check did not. The filter is needed
+    because Argo's controller keeps exporting old series until it restarts.
+    """
+    deleted = f"{latest(series(_SEEN))} < on (cluster_namespace) group_left () {last_check()}"
+    return f"({expression}) unless on ({_KEYS}) ({deleted})"
+
+
+def reported(selector: str, *labels: str) -> str:
+    """Return a query for a gauge's value at the last health check. The query works across Argo controller restarts.
+
+    Each controller pod exports its own series, so there are several series after a restart. The query uses the series
+    of the pod that recorded the cluster's latest check.
+    """
+    newest = f"topk by ({_KEYS}) (1, {with_cluster(_recent(series(_SEEN)))})"
+    earlier = f"{with_cluster(_recent(selector))} and ignoring (severity) {newest}"
+    return most(f"{with_cluster(selector)} or ({earlier})", *labels)
+
+
+def backup_limit(**matchers: str) -> str:
+    """Return a query for the maximum allowed backup age, in seconds, of each cluster that has scheduled backups."""
+    return f"({reported(series('tiphys_cluster_backup_max_age_seconds', **matchers))} > 0)"
+
+
+def _backup_since_check(**matchers: str) -> str:
+    """Return a query for the start time of the last backup run, if that run finished after the last health check."""
+    start = _recent(series(_BACKUP_RUN, **matchers))
+    end = most(f"{start} + {_recent(series('tiphys_backup_duration_seconds'))}")
+    return f"({most(start)} and {end} > {most(_recent(series(_SEEN)))})"
+
+
+def backup_age(**matchers: str) -> str:
+    """Return a query for the age of the newest usable backup.
+
+    The age normally comes from the last health check, which reads the bucket. It comes from the start time of the last
+    backup run in two cases: a backup has finished since the check, or the check did not read the bucket.
+    """
+    in_bucket = reported(series(_IN_BUCKET, **matchers))
+    last_run = f"{latest(series(_BACKUP_RUN, **matchers))} unless {in_bucket} == {NO_BACKUP}"
+    return f"(time() - ({_backup_since_check(**matchers)} or {in_bucket} > {NO_BACKUP} or ({last_run})))"
+
+
+def stale_backups() -> str:
+    """Return a query for the age of each cluster's newest backup, if that age exceeds the cluster's limit.
+
+    The age and the limit normally come from health checks. A fallback applies if neither the cluster nor its namespace
+    was checked recently. The query then compares the age of the last backup run with the default limit.
+    """
+    by_default = (
+        f"time() - {latest(series(_BACKUP_RUN))} > {BACKUP_DUE_HOURS * 3600} "
+        f"unless {most(_recent(series(_SEEN)))} unless on (cluster_namespace) {last_check(RECENT)}"
+    )
+    return existing(f"{backup_age()} > {backup_limit()} or ({by_default})")
+
+
+def missing_backups() -> str:
+    """Return a query for the clusters that should have a usable backup by now but have none.
+
+    The value of each series is the cluster's age in seconds.
+    """
+    age = f"time() - {reported(series('tiphys_cluster_created_timestamp_seconds'))}"
+    has_none = f"{reported(series(_IN_BUCKET))} == {NO_BACKUP}"
+    return existing(f"{age} > {backup_limit()} and {has_none} unless {_backup_since_check()}")

@@ -6,14 +6,15 @@ because they run on an event loop and keep watches open indefinitely. Objects ar
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import json
 import logging
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from http import HTTPStatus
 from pathlib import Path
 from types import TracebackType
-from typing import Any
+from typing import Any, TypeVar
 
 import aiohttp
 
@@ -23,6 +24,7 @@ from tiphys.local.api.access import Access, access
 from tiphys.local.api.errors import (
     AlreadyExists,
     ApiError,
+    Conflict,
     Unreachable,
     from_status,
 )
@@ -32,6 +34,11 @@ log = logging.getLogger(__name__)
 
 CONNECT_SECONDS = 10.0
 """How long to keep retrying a failed connection, for example while the API server restarts."""
+
+TRIES = 10
+PAUSE_SECONDS = 0.01
+
+T = TypeVar("T")
 
 
 class Kube:
@@ -362,3 +369,23 @@ async def _error(response: aiohttp.ClientResponse) -> ApiError:
 
 def _query(**values: str | None) -> dict[str, str]:
     return {key: value for key, value in values.items() if value is not None}
+
+
+async def retry_on_conflict(change: Callable[[], Awaitable[T]]) -> T:
+    """Call `change`, retrying if another client modifies the object between the read and the write.
+
+    The official Kubernetes package has an equivalent helper, but importing that helper loads the package's whole async
+    client, which takes 0.3 s and 26 MB of memory.
+
+    Args:
+        change: Function that reads the object and writes it back with the resource version that it read.
+
+    Raises:
+        Conflict: Every attempt conflicted with another write.
+    """
+    for _ in range(TRIES - 1):
+        try:
+            return await change()
+        except Conflict:
+            await asyncio.sleep(PAUSE_SECONDS)
+    return await change()

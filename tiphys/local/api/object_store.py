@@ -18,7 +18,6 @@ from steps.polling import poll
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
 from tiphys.local.api.objects import decode_secret
-from tiphys.local.api.s3_client import s3_client
 from tiphys.local.process.settings import NAMESPACE
 
 log = logging.getLogger(__name__)
@@ -38,6 +37,36 @@ _RETRY_INTERVAL = 0.5
 
 Tell = Callable[[str], None]
 """Callback that is called once, with a status message, if a transfer has to wait for S3."""
+
+
+def s3_client(
+    endpoint: str,
+    access_key: str,
+    secret_key: str,
+    region: str,
+    *,
+    tries: int,
+    connect_seconds: float,
+    read_seconds: float,
+) -> Any:
+    """Return a boto3 client that bypasses proxies and uses path-style addressing, so that it needs no DNS."""
+    import boto3
+    from botocore.config import Config
+
+    return boto3.client(
+        "s3",
+        endpoint_url=endpoint,
+        aws_access_key_id=access_key,
+        aws_secret_access_key=secret_key,
+        region_name=region,
+        config=Config(
+            s3={"addressing_style": "path"},
+            retries={"total_max_attempts": tries},
+            connect_timeout=connect_seconds,
+            read_timeout=read_seconds,
+            proxies={},
+        ),
+    )
 
 
 class ArtifactError(Exception):

@@ -11,10 +11,9 @@ from pathlib import Path
 
 from aiohttp import web
 
-from tiphys.local.apiserver.certificate import ensure_certificate
+from tiphys.local.apiserver.credentials import ensure_certificate, ensure_token
 from tiphys.local.apiserver.server import Server
 from tiphys.local.apiserver.store import Store
-from tiphys.local.apiserver.token import ensure_token
 from tiphys.local.process.service import run_part
 from tiphys.local.process.settings import Settings
 

@@ -12,8 +12,8 @@ from tiphys.local.api.timestamps import format_time
 from tiphys.local.apiserver import defaults, validation
 from tiphys.local.apiserver.errors import already_exists, bad, bad_request, conflict, forbidden, invalid, not_found
 from tiphys.local.apiserver.metadata import carry_over, metadata_errors, name_from, stamp_new
-from tiphys.local.apiserver.shapes import type_errors
 from tiphys.local.apiserver.store import Record, Store
+from tiphys.local.apiserver.validation import type_errors
 
 NAMESPACES = by_plural("namespaces")
 ORPHAN, FOREGROUND = "orphan", "foregroundDeletion"

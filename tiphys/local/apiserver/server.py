@@ -11,7 +11,7 @@ from typing import Any
 from aiohttp import web
 
 from tiphys.local.api.errors import ApiError
-from tiphys.local.apiserver import discovery, openapi
+from tiphys.local.apiserver import discovery
 from tiphys.local.apiserver.defaults import ServiceAddresses
 from tiphys.local.apiserver.errors import no_such_path, not_allowed, status_of
 from tiphys.local.apiserver.eviction import PODS, handle_binding, handle_eviction
@@ -142,9 +142,9 @@ class Server:
         elif parts[0] == "apis" and len(parts) == 3:
             document = discovery.resources(parts[1], parts[2])
         elif path == "/openapi/v3":
-            document = openapi.index()
+            document = discovery.index()
         elif path.startswith("/openapi/v3/"):
-            document = openapi.version_three(path.removeprefix("/openapi/v3/"))
+            document = discovery.version_three(path.removeprefix("/openapi/v3/"))
         if document is None:
             raise no_such_path()
         return answer(document)

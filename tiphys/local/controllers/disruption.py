@@ -14,7 +14,7 @@ from steps.kube.client import Object
 from tiphys.local.api.label_selectors import selects
 from tiphys.local.api.objects import controller_of, is_deleted, is_finished, is_ready, labels, with_condition
 from tiphys.local.controllers.caches import Caches, ResourceController
-from tiphys.local.controllers.deployment_plan import resolve_int_or_percent
+from tiphys.local.controllers.deployment import resolve_int_or_percent
 
 DISRUPTED_SECONDS = 120.0
 """How long an evicted pod stays in `disruptedPods` if the controller does not observe its deletion."""

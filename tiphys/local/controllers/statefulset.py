@@ -1,13 +1,203 @@
-"""The StatefulSet controller, which manages each StatefulSet's pods, claims and status."""
+"""The StatefulSet controller, which manages each StatefulSet's pods, claims and status.
+
+The logic follows the Kubernetes StatefulSet controller, with one simplification. A revision is only a hash of the
+template, and old templates are not kept. A pod below ``partition`` is therefore recreated from the new template.
+"""
 
 from __future__ import annotations
 
+import json
+import re
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any
 
+from steps.kube.client import Object
 from tiphys.local.api.errors import AlreadyExists, ApiError
-from tiphys.local.api.objects import is_deleted, owned_by
+from tiphys.local.api.objects import (
+    is_deleted,
+    is_finished,
+    is_ready,
+    labels,
+    owned_by,
+    pod_from_template,
+    template_hash,
+)
 from tiphys.local.controllers.caches import Caches, ResourceController
-from tiphys.local.controllers.statefulset_plan import Plan, plan, status
+
+REVISION = "controller-revision-hash"
+
+
+@dataclass
+class Plan:
+    """The next changes to make to a StatefulSet's pods and claims. A new plan is computed whenever a pod changes.
+
+    The `claims` must be created first, and then the pods in `create`. `delete` contains (pod, reason) pairs. `blocked`
+    contains a (pod name, claim name) pair for each pod that cannot be created yet because its claim is being deleted.
+    """
+
+    claims: list[dict[str, Any]] = field(default_factory=list)
+    create: list[dict[str, Any]] = field(default_factory=list)
+    delete: list[tuple[Object, str]] = field(default_factory=list)
+    blocked: list[tuple[str, str]] = field(default_factory=list)
+
+
+def ordinal_of(name: str, pod: Object) -> int | None:
+    """Return a pod's ordinal in the StatefulSet `name`, or None if the pod's name does not match."""
+    match = re.fullmatch(re.escape(name) + r"-(0|[1-9][0-9]*)", pod["metadata"]["name"])
+    return int(match.group(1)) if match else None
+
+
+def revision(owner: Object) -> str:
+    return f"{owner['metadata']['name']}-{template_hash(owner['spec']['template'])}"
+
+
+def wanted_ordinals(owner: Object) -> range:
+    start = int((owner["spec"].get("ordinals") or {}).get("start") or 0)
+    return range(start, start + replicas(owner))
+
+
+def replicas(owner: Object) -> int:
+    count = owner["spec"].get("replicas")
+    return 1 if count is None else int(count)
+
+
+def plan(owner: Object, pods: Sequence[Object], claims: set[str], deleted_claims: Collection[str] = ()) -> Plan:
+    """Return the next changes for a StatefulSet.
+
+    Args:
+        pods: Pods that the StatefulSet controls.
+        claims: Names of the claims in the StatefulSet's namespace.
+        deleted_claims: Names of the claims that are marked for deletion.
+    """
+    result = Plan()
+    if is_deleted(owner):
+        return result
+    name = owner["metadata"]["name"]
+    by_ordinal = {number: pod for pod in pods if (number := ordinal_of(name, pod)) is not None}
+    is_ordered = owner["spec"].get("podManagementPolicy", "OrderedReady") == "OrderedReady"
+    ordinals = wanted_ordinals(owner)
+    for ordinal in ordinals:
+        pod = by_ordinal.get(ordinal)
+        needed = [claim_name(template, owner, ordinal) for template in owner["spec"].get("volumeClaimTemplates") or []]
+        if pod is None and (deleted := [claim for claim in needed if claim in deleted_claims]):
+            result.blocked.append((f"{name}-{ordinal}", deleted[0]))
+        elif pod is None:
+            _create(owner, ordinal, result)
+            _claims(owner, ordinal, claims, result)
+        elif is_deleted(pod):
+            pass  # Wait until the terminating pod is gone. A later plan will recreate it.
+        elif is_finished(pod):
+            result.delete.append((pod, f"the pod has finished ({pod['status']['phase']})"))
+        else:
+            _claims(owner, ordinal, claims, result)
+            if is_ready(pod):
+                continue
+        if is_ordered:
+            return result
+    for ordinal in sorted((number for number in by_ordinal if number not in ordinals), reverse=True):
+        pod = by_ordinal[ordinal]
+        if not is_deleted(pod):
+            result.delete.append((pod, f"the StatefulSet was scaled down to {len(ordinals)} replicas"))
+        if is_ordered:
+            return result
+    if not result.create and not result.delete:
+        _roll(owner, {number: by_ordinal[number] for number in ordinals if number in by_ordinal}, result)
+    return result
+
+
+def status(owner: Object, pods: Sequence[Object]) -> dict[str, Any]:
+    update = revision(owner)
+    active = [pod for pod in pods if not is_finished(pod)]
+    updated = [pod for pod in active if labels(pod).get(REVISION) == update and not is_deleted(pod)]
+    old = dict(owner.get("status") or {})
+    rolled_out = len(updated) == len(active) == replicas(owner) and all(is_ready(pod) for pod in active)
+    current = update if rolled_out or not old.get("currentRevision") else old["currentRevision"]
+    ready = [pod for pod in active if is_ready(pod)]
+    return old | {
+        "observedGeneration": owner["metadata"].get("generation", 1),
+        "replicas": len(active),
+        "readyReplicas": len(ready),
+        "availableReplicas": len(ready),
+        "currentReplicas": sum(labels(pod).get(REVISION) == current for pod in active if not is_deleted(pod)),
+        "updatedReplicas": len(updated),
+        "currentRevision": current,
+        "updateRevision": update,
+        "collisionCount": 0,
+    }
+
+
+def claim_name(template: Object, owner: Object, ordinal: int) -> str:
+    return f"{template['metadata']['name']}-{owner['metadata']['name']}-{ordinal}"
+
+
+def _roll(owner: Object, by_ordinal: Mapping[int, Object], result: Plan) -> None:
+    """Plan the next step of a rolling update, which replaces pods in descending order of ordinal.
+
+    An outdated pod is deleted only when all pods with higher ordinals are updated and ready.
+    """
+    strategy = owner["spec"].get("updateStrategy") or {}
+    if strategy.get("type", "RollingUpdate") != "RollingUpdate":
+        return
+    partition = int((strategy.get("rollingUpdate") or {}).get("partition") or 0)
+    update = revision(owner)
+    for ordinal in sorted(by_ordinal, reverse=True):
+        pod = by_ordinal[ordinal]
+        if ordinal >= partition and labels(pod).get(REVISION) != update:
+            if not is_deleted(pod):
+                result.delete.append((pod, f"rolling update to revision {update}"))
+            return
+        if is_deleted(pod) or not is_ready(pod):
+            return
+
+
+def _create(owner: Object, ordinal: int, result: Plan) -> None:
+    spec, meta = owner["spec"], owner["metadata"]
+    name = f"{meta['name']}-{ordinal}"
+    pod = pod_from_template(
+        spec["template"],
+        owner,
+        {
+            "statefulset.kubernetes.io/pod-name": name,
+            "apps.kubernetes.io/pod-index": str(ordinal),
+            REVISION: revision(owner),
+        },
+    )
+    pod["metadata"]["name"] = name
+    pod["spec"]["hostname"] = name
+    if spec.get("serviceName"):
+        pod["spec"]["subdomain"] = spec["serviceName"]
+    templates = spec.get("volumeClaimTemplates") or []
+    template_names = {template["metadata"]["name"] for template in templates}
+    volumes = [volume for volume in pod["spec"].get("volumes") or [] if volume["name"] not in template_names]
+    for template in templates:
+        claim = claim_name(template, owner, ordinal)
+        volumes.append({"name": template["metadata"]["name"], "persistentVolumeClaim": {"claimName": claim}})
+    if volumes:
+        pod["spec"]["volumes"] = volumes
+    result.create.append(pod)
+
+
+def _claims(owner: Object, ordinal: int, claims: set[str], result: Plan) -> None:
+    for template in owner["spec"].get("volumeClaimTemplates") or []:
+        name = claim_name(template, owner, ordinal)
+        if name not in claims:
+            result.claims.append(_claim(template, owner, name))
+
+
+def _claim(template: Object, owner: Object, name: str) -> dict[str, Any]:
+    selected = (owner["spec"].get("selector") or {}).get("matchLabels") or {}
+    return {
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
+        "metadata": {
+            "name": name,
+            "namespace": owner["metadata"]["namespace"],
+            "labels": {**(template["metadata"].get("labels") or {}), **selected},
+            "annotations": dict(template["metadata"].get("annotations") or {}),
+        },
+        "spec": json.loads(json.dumps(template["spec"])),
+    }
 
 
 class StatefulSetController(ResourceController):

@@ -1,23 +1,87 @@
 """The subset of expr-lang that Tiphys uses in ``{{=...}}`` and ``retryStrategy.expression``.
 
 The parser supports literals, lists, maps, member and index access (including ``?.``), the functions in
-:mod:`tiphys.local.engine.functions`, and these operators with expr-lang's precedence: ``! not - + * / % ** == != < <= >
+`FUNCTIONS`, and these operators with expr-lang's precedence and strict type checks: ``! not - + * / % ** == != < <= >
 >= in contains startsWith endsWith matches && and || or ?? ?:``. Callers can pass additional functions as variables.
 Times can be subtracted, as in ``(now() - time).Seconds()``. Any other syntax is an error.
 """
 
 from __future__ import annotations
 
+import json
+import math
 import re
 from collections.abc import Callable, Mapping
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
-from tiphys.local.engine.functions import FUNCTIONS
-from tiphys.local.engine.operators import APPLY, truth
 from tiphys.local.engine.tokens import ExpressionError, MissingError, Token, tokenize, unquote
 
 Evaluate = Callable[[Mapping[str, Any]], Any]
+
+
+def to_text(value: Any) -> str:
+    """Format `value` as an Argo parameter. Strings are unchanged, and other values are encoded as JSON."""
+    if isinstance(value, str):
+        return value
+    if isinstance(value, float) and value.is_integer() and abs(value) < 1e15:
+        return str(int(value))
+    return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
+
+
+def _as_int(value: Any) -> int:
+    return int(value.strip()) if isinstance(value, str) else int(value)
+
+
+def _as_float(value: Any) -> float:
+    return float(value.strip()) if isinstance(value, str) else float(value)
+
+
+def _split(text: str, separator: str) -> list[str]:
+    return text.split(separator) if separator else list(text)
+
+
+def _join(items: list[str], separator: str = "") -> str:
+    return separator.join(items)
+
+
+FUNCTIONS: dict[str, Callable[..., Any]] = {
+    "asInt": _as_int,
+    "asFloat": _as_float,
+    "int": _as_int,
+    "float": _as_float,
+    "string": to_text,
+    "toJson": lambda value: json.dumps(value, separators=(",", ":"), ensure_ascii=False),
+    "toJSON": lambda value: json.dumps(value, indent=2, ensure_ascii=False),
+    "fromJSON": lambda text: json.loads(text),
+    "sprig.toString": lambda value: value.decode() if isinstance(value, bytes) else to_text(value),
+    "len": len,
+    "split": _split,
+    "join": _join,
+    "trim": lambda text, characters=None: text.strip(characters),
+    "trimPrefix": lambda text, prefix: text.removeprefix(prefix),
+    "trimSuffix": lambda text, suffix: text.removesuffix(suffix),
+    "upper": lambda text: text.upper(),
+    "lower": lambda text: text.lower(),
+    "replace": lambda text, old, new: text.replace(old, new),
+    "hasPrefix": lambda text, prefix: text.startswith(prefix),
+    "hasSuffix": lambda text, suffix: text.endswith(suffix),
+    "indexOf": lambda text, part: text.find(part),
+    "abs": abs,
+    "ceil": lambda value: float(math.ceil(value)),
+    "floor": lambda value: float(math.floor(value)),
+    "round": lambda value: float(math.floor(value + 0.5)),
+    "min": lambda *values: min(values),
+    "max": lambda *values: max(values),
+    "first": lambda items: items[0] if items else None,
+    "last": lambda items: items[-1] if items else None,
+    "keys": lambda value: list(value.keys()),
+    "values": lambda value: list(value.values()),
+}
+"""The supported functions by name.
+
+If a function raises TypeError or ValueError, the parser converts the exception to ExpressionError.
+"""
 
 
 class Parser:
@@ -299,3 +363,108 @@ def evaluate_bool(text: str, variables: Mapping[str, Any]) -> bool:
         ExpressionError: Evaluation failed, or the result is not a boolean.
     """
     return truth(evaluate(text, variables), repr(text))
+
+
+def truth(value: Any, operator: str) -> bool:
+    """Return `value` if it is a boolean, or raise ExpressionError. expr-lang does not coerce values to booleans."""
+    if not isinstance(value, bool):
+        raise ExpressionError(f"{operator} requires a boolean, got {value!r}")
+    return value
+
+
+def same(left: Any, right: Any) -> bool:
+    """Compare two values for equality. Unlike in Python, a boolean never equals a number."""
+    if isinstance(left, bool) != isinstance(right, bool):
+        return False
+    return bool(left == right)
+
+
+def _require_numbers(left: Any, right: Any, operator: str) -> None:
+    for value in (left, right):
+        if isinstance(value, bool) or not isinstance(value, int | float):
+            raise ExpressionError(f"{operator} requires numbers, got {left!r} and {right!r}")
+
+
+def _require_comparable(left: Any, right: Any, operator: str) -> None:
+    if not (isinstance(left, str) and isinstance(right, str)):
+        _require_numbers(left, right, operator)
+
+
+def _require_strings(left: Any, right: Any, operator: str) -> None:
+    if not (isinstance(left, str) and isinstance(right, str)):
+        raise ExpressionError(f"{operator} requires strings, got {left!r} and {right!r}")
+
+
+def _add(left: Any, right: Any) -> Any:
+    if not (isinstance(left, str) and isinstance(right, str)):
+        _require_numbers(left, right, "+")
+    return left + right
+
+
+def _subtract(left: Any, right: Any) -> Any:
+    if not (isinstance(left, datetime) and isinstance(right, datetime)):
+        _require_numbers(left, right, "-")
+    return left - right
+
+
+def _divide(left: Any, right: Any) -> Any:
+    _require_numbers(left, right, "/")
+    if right == 0:
+        raise ExpressionError("division by zero")
+    return float(left) / right
+
+
+def _modulo(left: Any, right: Any) -> Any:
+    _require_numbers(left, right, "%")
+    if right == 0:
+        raise ExpressionError("division by zero")
+    remainder = abs(left) % abs(right)
+    return -remainder if left < 0 else remainder
+
+
+def _contained(left: Any, right: Any) -> bool:
+    if right is None:
+        return False
+    if isinstance(right, dict):
+        return left in right
+    if isinstance(right, list):
+        return any(same(left, item) for item in right)
+    raise ExpressionError(f"the right operand of 'in' must be a list or a map, got {right!r}")
+
+
+def _matches(left: Any, right: Any) -> bool:
+    _require_strings(left, right, "matches")
+    try:
+        return re.search(right, left) is not None
+    except re.error as error:
+        raise ExpressionError(f"{right!r} is not a valid regular expression: {error}") from error
+
+
+def _checked(check: Callable[[Any, Any, str], None], name: str, run: Callable[[Any, Any], Any]) -> Any:
+    def apply(left: Any, right: Any) -> Any:
+        check(left, right, name)
+        return run(left, right)
+
+    return apply
+
+
+APPLY: dict[str, Callable[[Any, Any], Any]] = {
+    "==": same,
+    "!=": lambda a, b: not same(a, b),
+    "<": _checked(_require_comparable, "<", lambda a, b: a < b),
+    "<=": _checked(_require_comparable, "<=", lambda a, b: a <= b),
+    ">": _checked(_require_comparable, ">", lambda a, b: a > b),
+    ">=": _checked(_require_comparable, ">=", lambda a, b: a >= b),
+    "in": _contained,
+    "contains": _checked(_require_strings, "contains", lambda a, b: b in a),
+    "startsWith": _checked(_require_strings, "startsWith", lambda a, b: a.startswith(b)),
+    "endsWith": _checked(_require_strings, "endsWith", lambda a, b: a.endswith(b)),
+    "matches": _matches,
+    "+": _add,
+    "-": _subtract,
+    "*": _checked(_require_numbers, "*", lambda a, b: a * b),
+    "/": _divide,
+    "%": _modulo,
+    "**": _checked(_require_numbers, "**", lambda a, b: float(a) ** b),
+}
+"""Implementations of the binary operators that do not short-circuit."""

@@ -1,14 +1,17 @@
-"""Execution of Steps templates. Step groups run in sequence, and the steps in a group run in parallel."""
+"""Execution of Steps templates. Step groups run in sequence, and the steps in a group run in parallel.
+
+A step with `withParam` is expanded into one step per item, as in Argo's expandStep. The outputs of the expanded steps
+are not aggregated, so later steps cannot refer to them.
+"""
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from steps.kube.client import Object
-from tiphys.local.engine.expression import evaluate
-from tiphys.local.engine.functions import to_text
-from tiphys.local.engine.loops import expand
+from tiphys.local.engine.expression import evaluate, to_text
 from tiphys.local.engine.model import SpecError, failed, fulfilled, text_of
 from tiphys.local.engine.run import NodeError, ParallelismReached, Place, Run
 from tiphys.local.engine.scope import Variables, reference, resolve_arguments, step_variables
@@ -170,3 +173,34 @@ def _output_value(item: Object, scope: Mapping[str, Any]) -> str:
     if value is None:
         raise SpecError(problem)
     return to_text(value)
+
+
+def expand(step: Object, scope: Variables) -> list[tuple[Object, Variables]]:
+    """Expand a step into one step per `withParam` item, and return each step with its variables.
+
+    A step without `withParam` is returned unchanged. A step whose `withParam` list is empty is also returned unchanged,
+    and the caller must skip it.
+
+    Raises:
+        SpecError: The value of `withParam` is not a JSON list.
+    """
+    if "withParam" not in step:
+        return [(step, scope)]
+    text = substitute(step["withParam"], scope)
+    try:
+        items = json.loads(text)
+    except ValueError:
+        items = None
+    if not isinstance(items, list):
+        raise SpecError(f"withParam value could not be parsed as a JSON list: {text.strip()}")
+    return [_for_item(step, scope, index, item) for index, item in enumerate(items)] or [(step, scope)]
+
+
+def _for_item(step: Object, scope: Variables, index: int, item: Any) -> tuple[Object, Variables]:
+    variables = {**scope, "item": to_text(item)}
+    label = to_text(item)
+    if isinstance(item, dict):
+        variables |= {f"item.{key}": to_text(value) for key, value in item.items()}
+        label = ",".join(sorted(f"{key}:{to_text(value)}" for key, value in item.items()))
+    name = f"{step['name']}({index}:{label.replace('(', '').replace(')', '')})"
+    return {**{key: value for key, value in step.items() if key != "withParam"}, "name": name}, variables

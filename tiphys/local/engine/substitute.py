@@ -11,8 +11,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from tiphys.local.engine.expression import evaluate
-from tiphys.local.engine.functions import to_text
+from tiphys.local.engine.expression import evaluate, to_text
 from tiphys.local.engine.tokens import ExpressionError
 
 _TAG = re.compile(r"\{\{(.*?)\}\}", re.DOTALL)

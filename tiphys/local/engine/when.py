@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from tiphys.local.engine.expression import Evaluate, Parser
-from tiphys.local.engine.operators import APPLY, truth
+from tiphys.local.engine.expression import APPLY, Evaluate, Parser, truth
 from tiphys.local.engine.tokens import ExpressionError, Token
 
 

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from tiphys.local.kubelet import tcp_md5
 from tiphys.local.kubelet.tcp_md5 import CannotPartitionError
-from tiphys.local.process.proc_stat import read_stat
+from tiphys.local.process.processes import read_stat
 
 log = logging.getLogger(__name__)
 

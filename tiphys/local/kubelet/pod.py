@@ -17,9 +17,9 @@ from tiphys.local.kubelet.container import Container, Deadline, PodView
 from tiphys.local.kubelet.environment import Reference, names_services, references, resolve, service_variables
 from tiphys.local.kubelet.inputs import fetch_inputs
 from tiphys.local.kubelet.lifecycle import phase
-from tiphys.local.kubelet.pod_record import PodRecord
 from tiphys.local.kubelet.processes import CONTAINER_VARIABLE
 from tiphys.local.kubelet.publish import StatusWriter
+from tiphys.local.kubelet.records import PodRecord
 from tiphys.local.kubelet.status import pod_status
 from tiphys.local.kubelet.supported import check_container
 from tiphys.local.kubelet.volumes import mounted, prepare, volume_references

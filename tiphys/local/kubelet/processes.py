@@ -7,7 +7,7 @@ import os
 import signal
 from contextlib import suppress
 
-from tiphys.local.process.proc_stat import read_stat
+from tiphys.local.process.processes import read_stat
 
 CONTAINER_VARIABLE = "TIPHYS_CONTAINER_ID"
 """Environment variable that holds the container ID in every process of a container."""

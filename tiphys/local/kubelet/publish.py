@@ -13,10 +13,9 @@ from collections.abc import Callable
 from http import HTTPStatus
 from typing import Any
 
-from tiphys.local.api.client import Kube
+from tiphys.local.api.client import Kube, retry_on_conflict
 from tiphys.local.api.errors import ApiError, Conflict, Invalid, NotFound
 from tiphys.local.api.objects import version_of
-from tiphys.local.api.retry import retry_on_conflict
 
 log = logging.getLogger(__name__)
 

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from tiphys.local.kubelet.processes import Sweeper, ended, members
 from tiphys.local.process.launch import Launch, main_pid
-from tiphys.local.process.proc_stat import is_running, parse_stat
+from tiphys.local.process.processes import is_running, parse_stat
 
 # This wrapper script (the shim) traps signals, so that it survives a signal sent to the whole process group.
 # The script traps signals instead of ignoring them, because the container's program would inherit an ignored signal.

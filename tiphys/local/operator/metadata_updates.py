@@ -3,21 +3,89 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence, Set
 from contextlib import suppress
 from functools import partial
 from typing import Any
 
 from tiphys.local.api.errors import ApiError
+from tiphys.local.api.timestamps import parse_time
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.accounts import group_statements
-from tiphys.local.innodbcluster.metadata import ClusterMetadata, Instance
+from tiphys.local.innodbcluster.metadata import ClusterMetadata, Instance, RouterInstance, router_id
 from tiphys.local.innodbcluster.spec import ClusterSpec
 from tiphys.local.operator import group
 from tiphys.local.operator.context import ClusterContext
-from tiphys.local.operator.desired_metadata import desired_metadata, lost_routers
 from tiphys.local.operator.diagnose import Diagnosis
 from tiphys.local.operator.member import Member
+
+
+def desired_metadata(
+    current: ClusterMetadata,
+    members: Sequence[Member],
+    diagnosis: Diagnosis,
+    router_pods: Iterable[Mapping[str, Any]],
+    due: Set[str] = frozenset(),
+) -> ClusterMetadata:
+    """Return the desired contents of the cluster metadata.
+
+    A new server is added once its registration delay has passed. Its entry is kept as long as its pod exists, even if
+    the server is unresponsive. If the pod is being deleted, the entry is removed as soon as the server has left the
+    group.
+
+    Args:
+        due: UUIDs of the new members that are due for registration (see `Registrations.due`).
+    """
+    states = {peer.uuid: peer.state for peer in diagnosis.group.peers} if diagnosis.group else {}
+    by_uuid = {item.uuid: item for item in current.instances}
+    by_label = {item.label: item for item in current.instances}
+    instances = set()
+    for member in members:
+        old = by_uuid.get(member.view.uuid) if member.view else by_label.get(member.name)
+        if member.view and member.view.uuid in states and (old or member.view.uuid in due):
+            instances.add(Instance(member.view.uuid, member.address, member.name))
+        elif old and (member.deleting is None or old.uuid in states):
+            instances.add(Instance(old.uuid, member.address, member.name) if member.view else old)
+    routers = {
+        RouterInstance(router_id(pod["metadata"]["uid"]), pod["metadata"]["name"], pod["status"]["podIP"])
+        for pod in router_pods
+        if (pod.get("status") or {}).get("podIP") and not pod["metadata"].get("deletionTimestamp")
+    }
+    return ClusterMetadata(current.cluster, frozenset(instances), frozenset(routers))
+
+
+LOST_SECONDS = 15.0
+"""Time that a Router has to reconnect after a group restart. Routers check in every 5 s (ten times their TTL)."""
+
+
+def lost_routers(
+    router_pods: Iterable[Mapping[str, Any]], check_ins: Mapping[int, float], rebooted_at: float, now: float
+) -> list[str]:
+    """Return the names of the Router pods that have not reconnected since the group was restarted.
+
+    Locally, Routers know servers by IP address. If every server gets a new address during an outage, a Router keeps
+    trying the old ones and must be restarted. On a real cluster, it would use stable DNS names.
+
+    Args:
+        check_ins: Unix time of each Router's last check-in, by router_id.
+        rebooted_at: Unix time at which the group was restarted.
+        now: Current Unix time.
+    """
+    if now - rebooted_at < LOST_SECONDS:
+        return []
+    lost = []
+    for pod in router_pods:
+        meta = pod["metadata"]
+        created_at = parse_time(meta["creationTimestamp"]).timestamp()
+        last_check_in = check_ins.get(router_id(meta["uid"]))
+        if (
+            created_at < rebooted_at
+            and not meta.get("deletionTimestamp")
+            and last_check_in is not None
+            and last_check_in < rebooted_at
+        ):
+            lost.append(str(meta["name"]))
+    return lost
 
 
 class MetadataUpdates:

@@ -7,9 +7,8 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
-from tiphys.local.api.client import Kube
+from tiphys.local.api.client import Kube, retry_on_conflict
 from tiphys.local.api.errors import NotFound
-from tiphys.local.api.retry import retry_on_conflict
 from tiphys.local.api.timestamps import now
 from tiphys.local.innodbcluster import names
 from tiphys.local.operator.diagnose import Diagnosis

@@ -11,8 +11,8 @@ import yaml
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists
 from tiphys.local.api.objects import decode_secret, opaque_secret
-from tiphys.local.apiserver.certificate import ensure_certificate
-from tiphys.local.apiserver.token import ensure_token as ensure_token_file
+from tiphys.local.apiserver.credentials import ensure_certificate
+from tiphys.local.apiserver.credentials import ensure_token as ensure_token_file
 from tiphys.local.process.files import write_whole
 from tiphys.local.process.settings import NAMESPACE, Settings
 

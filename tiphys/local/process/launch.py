@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from tiphys.local.process.proc_stat import read_stat
+from tiphys.local.process.processes import read_stat
 
 
 class LaunchError(Exception):

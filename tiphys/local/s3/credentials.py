@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from tiphys.local.api.s3_client import s3_client
+from tiphys.local.api.object_store import s3_client
 from tiphys.local.process.files import locked, write_whole
 from tiphys.local.process.settings import Settings
 

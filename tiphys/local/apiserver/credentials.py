@@ -1,4 +1,4 @@
-"""The API server's self-signed TLS certificate.
+"""The API server's bearer token and self-signed TLS certificate. Each is generated once.
 
 kubectl (client-go) sends a kubeconfig's bearer token only over TLS, so the server listens on two ports. The
 platform's own processes use plain HTTP. The kubeconfig uses TLS and contains this certificate as its CA.
@@ -7,6 +7,7 @@ platform's own processes use plain HTTP. The kubeconfig uses TLS and contains th
 from __future__ import annotations
 
 import ipaddress
+import secrets
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -14,6 +15,20 @@ from tiphys.local.process.files import locked, write_whole
 from tiphys.local.process.settings import Settings
 
 _LIFETIME = timedelta(days=3650)
+
+
+def ensure_token(path: Path) -> str:
+    """Return the token stored in `path`, generating one if necessary.
+
+    The function takes a file lock, because `tiphys up` may be generating the token at the same time.
+    """
+    with locked(path.with_suffix(".lock")):
+        if path.exists() and (token := path.read_text().strip()):
+            path.chmod(0o600)
+            return token
+        token = secrets.token_urlsafe(32)
+        write_whole(path, token + "\n")
+        return token
 
 
 def ensure_certificate(settings: Settings) -> tuple[Path, Path]:
