@@ -81,7 +81,7 @@ def drill_template(
         preflight_container = container(preflight, timeout="5m", **(preflight_options or {}))
         # Do not retry if the pod is lost, because the fault may already have been injected.
         # Pass the optional S3 settings, so that the step can save its measurement if the run is stopped.
-        measure_container = told_folder(
+        measure_container = with_artifact_folder(
             container(measure, retry_when=ONLY_TEMPORARY, s3=True, s3_needed=False, size=MEASURING)
         )
         measure_container.affinity = affinity
@@ -89,7 +89,7 @@ def drill_template(
         # `report` and `late_report` need the name of the artifact folder, because they output the report's S3 key.
         late_report = container(drill_late_report, timeout="5m", s3=True, size=READING)
         for each in (report, late_report):
-            told_folder(each)
+            with_artifact_folder(each)
         undo = container(drill_undo, timeout="5m")
         approval = approval_of(question)
         with Steps(name="drill", inputs=[Parameter(name=each) for each in found] or None) as drill:
@@ -117,7 +117,7 @@ def drill_template(
     return template
 
 
-APPROVAL_LASTS = "2h"
+APPROVAL_TIMEOUT = "2h"
 """Timeout of the approval form, after which the answer is NO. The run holds the cluster's mutex while it waits."""
 
 
@@ -128,7 +128,7 @@ def approval_of(question: str) -> Steps:
         name="approval-form",
         inputs=[Parameter(name="approve", default="NO", enum=["YES", "NO"], description=question)],
         outputs=[Parameter(name="approve", value_from=ValueFrom(supplied=SuppliedValueFrom(), default="NO"))],
-        duration=APPROVAL_LASTS,
+        duration=APPROVAL_TIMEOUT,
     )
     with Steps(name="approval") as steps:
         Step(name="form", template=form.name)
@@ -144,7 +144,7 @@ def call_preflight(preflight: StepCommand, template: Container, approval: Steps)
     return f"{output_of(preflight, 'go')} == true"
 
 
-def told_folder(step: Container) -> Container:
+def with_artifact_folder(step: Container) -> Container:
     """Pass the run's artifact folder in the bucket to a step, as an environment variable."""
     assert isinstance(step.env, list) and isinstance(step.inputs, list)
     if prefix_input() not in step.inputs:

@@ -9,9 +9,9 @@ from steps.game_day.preflight import game_day_preflight
 from steps.game_day.report import game_day_late_report, game_day_report
 from steps.game_day.run import game_day_run
 from steps.game_day.stop import game_day_stop
-from workflows.drills import approval_of, told_folder
+from workflows.drills import approval_of, with_artifact_folder
 from workflows.overrides import AFTER_FAILURE
-from workflows.pack import WORTH_A_RETRY, call, container, runbook, workflow_parameters
+from workflows.pack import RETRYABLE, call, container, runbook, workflow_parameters
 
 APPROVED = "approved"
 """Name of the step option that says whether a game day was approved.
@@ -46,13 +46,13 @@ def build() -> WorkflowTemplate:
         # Allow many retries, because a game day drains nodes and may evict its own pod, even after several hours.
         run.retry_strategy = RetryStrategy(
             limit=IntOrString(root="20"),
-            expression=WORTH_A_RETRY,
+            expression=RETRYABLE,
             backoff=Backoff(duration="2s", factor=IntOrString(root="1")),
         )
-        report = told_folder(container(game_day_report, timeout="10m", s3=True))
+        report = with_artifact_folder(container(game_day_report, timeout="10m", s3=True))
         stop = container(game_day_stop, timeout="15m")
-        late_report = told_folder(container(game_day_late_report, timeout="10m", s3=True))
-        told_folder(run)
+        late_report = with_artifact_folder(container(game_day_late_report, timeout="10m", s3=True))
+        with_artifact_folder(run)
         approval = approval_of("Approve this game day, with all its drills?")
         with Steps(name="drills", inputs=[Parameter(name=APPROVED)]) as drills:
             call(game_day_run, run, values={APPROVED: f"{{{{inputs.parameters.{APPROVED}}}}}"})

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 
 from steps.incident_report.step import incident_report
-from workflows.drills import told_folder
+from workflows.drills import with_artifact_folder
 from workflows.pack import container, runbook, workflow_parameters
 from workflows.sizes import READING
 
@@ -30,5 +30,5 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=workflow_parameters([incident_report]),
     ) as template:
-        told_folder(container(incident_report, timeout="10m", size=READING))
+        with_artifact_folder(container(incident_report, timeout="10m", size=READING))
     return template

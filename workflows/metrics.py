@@ -94,7 +94,7 @@ class Metric:
         return RELEASED_HELP.get(self.name, self.help)
 
     @property
-    def seen_as(self) -> str:
+    def full_name(self) -> str:
         """The metric's name in Prometheus."""
         return PREFIX + self.name
 

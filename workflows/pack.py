@@ -52,7 +52,7 @@ REPORT_FOLDER = "{{=trimPrefix(trim(trim(inputs.parameters['s3-prefix']), '/') +
 It can be used only in steps with output artifacts, because other steps do not receive that setting.
 """
 
-WORTH_A_RETRY = "asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'"
+RETRYABLE = "asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'"
 """Default retry condition. All steps that use it are idempotent.
 
 Exit code 75 is :class:`steps.errors.Temporary`. Codes 137, 143 and 255 mean that the step was killed or its node was
@@ -85,7 +85,7 @@ _VARIABLES = {"namespace": "namespace", "workflow": "name"}
 def container(
     command: StepCommand,
     *,
-    retry_when: str | None = WORTH_A_RETRY,
+    retry_when: str | None = RETRYABLE,
     timeout: str | None = None,
     s3: bool = False,
     s3_needed: bool = True,

@@ -37,9 +37,9 @@ It can also read dumps from MySQL Shell and from Oracle's operator (MySQLBackup)
 LAST = ("abandon", "dry-run")
 CREATE = "{{workflow.parameters.create}} == true"
 EXISTING = "{{workflow.parameters.create}} != true"
-GOES_ON = "{{steps.find-backup.outputs.parameters.goes-on}} == true"
-COPY = GOES_ON + " && '{{workflow.parameters.like}}' != ''"
-CLONE = GOES_ON + " && '{{steps.find-backup.outputs.parameters.kind}}' == 'physical'"
+PROCEEDS = "{{steps.find-backup.outputs.parameters.goes-on}} == true"
+COPY = PROCEEDS + " && '{{workflow.parameters.like}}' != ''"
+CLONE = PROCEEDS + " && '{{steps.find-backup.outputs.parameters.kind}}' == 'physical'"
 
 
 def build() -> WorkflowTemplate:
@@ -84,7 +84,7 @@ def build() -> WorkflowTemplate:
             values = {key: _found(name) for key, name in for_copy.items()}
             copying = call(create_copy, copy_container, when=COPY, values=values)
             from_backup = {name: _found(name) for name in ("version", "servers", "mycnf", "routers", "storage")}
-            deploying = call(deploy_cluster, deploy_container, when=GOES_ON, values=from_backup)
+            deploying = call(deploy_cluster, deploy_container, when=PROCEEDS, values=from_backup)
             call(restore, restore_container, values={**grow_to, "chosen": _found("found")})
         for step, creator in ((cloning, clone_container), (copying, copy_container), (deploying, deploy_container)):
             _pass_request(step, creator)

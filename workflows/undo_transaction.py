@@ -6,7 +6,7 @@ from hera.workflows import Steps, WorkflowTemplate
 
 from steps.undo.step import drill_undo
 from steps.undo_transaction.step import undo_preflight, undo_transaction
-from workflows.drills import approval_of, call_preflight, told_folder
+from workflows.drills import approval_of, call_preflight, with_artifact_folder
 from workflows.overrides import AFTER_FAILURE
 from workflows.pack import call, container, runbook, workflow_parameters
 from workflows.sizes import MOVING
@@ -35,8 +35,8 @@ def build() -> WorkflowTemplate:
         entrypoint="undo",
         on_exit="afterwards",
     ) as template:
-        preflight = told_folder(container(undo_preflight, s3=True, backup_key=True, size=MOVING))
-        apply = told_folder(container(undo_transaction, s3=True, backup_key=True, size=MOVING))
+        preflight = with_artifact_folder(container(undo_preflight, s3=True, backup_key=True, size=MOVING))
+        apply = with_artifact_folder(container(undo_transaction, s3=True, backup_key=True, size=MOVING))
         clean_up = container(drill_undo, timeout="5m")
         approval = approval_of("Change the rows, as the output `summary` and the report describe?")
         with Steps(name="afterwards"):

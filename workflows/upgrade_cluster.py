@@ -24,7 +24,7 @@ In a cluster of one or two servers, a restart needs `allow-outage`. If Argo CD o
 cluster, pause its sync and set `sync-paused`, because reverting the version can destroy data.
 """
 
-GOES_ON = "{{steps.check-upgrade.outputs.parameters.goes-on}} == true"
+PROCEEDS = "{{steps.check-upgrade.outputs.parameters.goes-on}} == true"
 NEEDS_BACKUP = "{{steps.check-upgrade.outputs.parameters.needs-backup}} == true"
 
 
@@ -52,6 +52,6 @@ def build() -> WorkflowTemplate:
             call(check_upgrade, check_container)
             # Back up the whole cluster with the default options, because a rollback may need the backup.
             backup_defaults = {each.name: each.default or "" for each in backup.parameters if each.name != "cluster"}
-            call(backup, backup_container, when=f"{GOES_ON} && {NEEDS_BACKUP}", values=backup_defaults)
-            call(upgrade_cluster, upgrade_container, when=GOES_ON)
+            call(backup, backup_container, when=f"{PROCEEDS} && {NEEDS_BACKUP}", values=backup_defaults)
+            call(upgrade_cluster, upgrade_container, when=PROCEEDS)
     return template

@@ -85,7 +85,7 @@ async def test_rotated_token_is_used_in_the_next_request(account: Path, monkeypa
             await kube.get("pods", "a", "b")
             (account / "token").write_text("second\n")
             await kube.get("pods", "a", "b")
-        monkeypatch.setattr(helper, "PATIENCE_SECONDS", 0)
+        monkeypatch.setattr(helper, "RETRY_SECONDS", 0)
         api = Access(f"https://{HOST}:{port}", account / "token", account / "ca.crt")
         monkeypatch.setattr(helper, "access", lambda _: api)
         with closing(connect(None, "b")) as in_pod:

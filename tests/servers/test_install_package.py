@@ -39,8 +39,8 @@ def test_pinned_versions_are_the_documented_ones() -> None:
     commands = kind.commands(Path("kind.yaml"), Path("s3.env"), "image:1")
     for part in upstream.ALL:
         assert part.version in page, f"docs/install.md names another version of {part.name}"
-        assert all(part.version in line for line in part.how if "https://" in line)
-        positions = [commands.index(line) for line in part.how]
+        assert all(part.version in line for line in part.install_commands if "https://" in line)
+        positions = [commands.index(line) for line in part.install_commands]
         waits = next(index for index, line in enumerate(commands) if f"-n {part.namespace} wait" in line)
         assert positions == sorted(positions) and positions[-1] < waits
     pinned = [upstream.parsed(part.version) for part in upstream.ALL]

@@ -174,7 +174,7 @@ def test_process_is_identified_by_pid_and_start_time(tmp_path: Path) -> None:
     try:
         (found,) = eventually(lambda: of_platform(tmp_path), "the child's environment to appear in /proc")
         assert found.pid == child.pid and processes.is_alive(found)
-        earlier_process = Process(found.pid, found.parent, found.ticks - 1, found.words)
+        earlier_process = Process(found.pid, found.parent, found.ticks - 1, found.arguments)
         assert not processes.is_alive(earlier_process)
         processes.send(earlier_process, signal.SIGKILL)
         assert child.poll() is None, "the signal reached a different process with the same PID"

@@ -11,6 +11,6 @@ from workflows import drills, failover_drill, game_day, node_drain_drill
 def test_unanswered_approval_defaults_to_no(module: object) -> None:
     templates = module.build().to_dict()["spec"]["templates"]  # type: ignore[attr-defined]
     form = next(each for each in templates if each["name"] == "approval-form")
-    assert form["suspend"]["duration"] == drills.APPROVAL_LASTS, "the workflow holds the cluster lock while it waits"
+    assert form["suspend"]["duration"] == drills.APPROVAL_TIMEOUT, "the workflow holds the cluster lock while it waits"
     assert [each["valueFrom"] for each in form["outputs"]["parameters"]] == [{"default": "NO", "supplied": {}}]
     assert [each["default"] for each in form["inputs"]["parameters"]] == ["NO"]

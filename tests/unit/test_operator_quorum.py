@@ -78,7 +78,7 @@ def test_clearing_force_members_is_retried_while_the_server_is_busy(monkeypatch:
 
     monkeypatch.setattr(quorum, "Session", Server)
     quorum._clear_forced_members("127.0.0.1", Account("admin", ""))
-    assert calls == [group.NOBODY_FORCED] * 3
+    assert calls == [group.CLEAR_FORCED_MEMBERS] * 3
 
 
 # Tests of rejoining members, and of groups that keep rejecting them.

@@ -67,7 +67,7 @@ def views(run, capsys, log=()):
     messages.poll(run)
     ChangeLines().show(run, messages)
     lines = capsys.readouterr().err
-    Console(width=400).print(tree(run, {}, 400, messages.why))
+    Console(width=400).print(tree(run, {}, 400, messages.errors))
     return {
         "lines": lines,
         "tree": capsys.readouterr().out.splitlines()[0],

@@ -139,7 +139,7 @@ def test_run_waits_for_a_slot_only_if_it_is_limited(name: str) -> None:
     backup.finish()
     assert run.works
     run.finish()
-    assert not world.locks.everybody()
+    assert not world.locks.holders_and_waiters()
 
 
 @pytest.mark.parametrize("name", DRY)

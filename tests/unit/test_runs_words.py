@@ -88,7 +88,7 @@ def test_long_wait_reason_wraps_at_80_columns() -> None:
 
 
 def followed(cluster: Fake, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> list[str]:
-    monkeypatch.setattr(following, "LOOK_SECONDS", 0.001)
+    monkeypatch.setattr(following, "POLL_SECONDS", 0.001)
     following.follow(cluster, "wf", timeout=120)  # type: ignore[arg-type]
     return [text.partition(" ")[2] for text in capsys.readouterr().err.splitlines()]
 

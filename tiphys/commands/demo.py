@@ -13,7 +13,7 @@ import click
 
 from steps.load_sample_data.data import MIN_ROWS
 from tiphys.commands.platform import memory_warning
-from tiphys.demo.output import print_next_steps, print_result, say, stage
+from tiphys.demo.output import print_next_steps, print_paragraph, print_result, stage
 from tiphys.demo.runs import Runs
 from tiphys.local.mysql.packages import MySQLUnavailable, find
 from tiphys.local.platform.free_addresses import free_network, free_webhook_port, mysql_port_conflict
@@ -111,23 +111,23 @@ def _start_platform(settings: Settings, was_up: bool) -> None:
         try:
             find()
         except MySQLUnavailable:
-            say("Downloading MySQL (only the first time).")
+            print_paragraph("Downloading MySQL (only the first time).")
         options = []
         if not was_up:
             port = free_webhook_port(settings)
             options = [f"--network={free_network(settings)}", f"--webhook-port={port}"]
             if port != settings.webhook_port:
-                say(f"Port {settings.webhook_port} is in use, so the webhooks are on port {port}.")
+                print_paragraph(f"Port {settings.webhook_port} is in use, so the webhooks are on port {port}.")
             if warning := memory_warning(Path("/proc/meminfo").read_text()):
-                say(warning)
+                print_paragraph(warning)
         tiphys("up", *options)
-        say(f"S3: {State.load(settings.home).note}.")
+        print_paragraph(f"S3: {State.load(settings.home).note}.")
 
 
 def _deploy_and_drill(runs: Runs, rows: int, fault: str) -> None:
     with stage("2. Deploying a cluster: 3 real MySQL servers and 2 Routers"):
         outputs = runs.submit("deploy-cluster", {"cluster": CLUSTER, "servers": "3", "routers": "2"})
-        say(f"{outputs['members-online']} servers are online; the primary is {outputs['primary']}.")
+        print_paragraph(f"{outputs['members-online']} servers are online; the primary is {outputs['primary']}.")
     with stage(f"3. Loading {rows:,} sample rows"):
         runs.submit("load-sample-data", {"cluster": CLUSTER, "rows": str(rows)})
     comments = {
@@ -137,7 +137,7 @@ def _deploy_and_drill(runs: Runs, rows: int, fault: str) -> None:
 
     def comment(event: str) -> None:
         if event in comments:
-            say(comments[event])
+            print_paragraph(comments[event])
 
     with stage("4. Running a failover drill, started by a webhook"):
         values = {"cluster": CLUSTER, "fault": fault, "steady-seconds": "1", "settle-seconds": "1"}
@@ -150,4 +150,4 @@ def _deploy_and_drill(runs: Runs, rows: int, fault: str) -> None:
 def _stop_platform() -> None:
     with stage("\nStopping the platform. Its data stays until `tiphys down --purge`."):
         if tiphys("down", check=False):
-            say("Some processes are still running; run `tiphys down` again.")
+            print_paragraph("Some processes are still running; run `tiphys down` again.")

@@ -157,7 +157,7 @@ def install(
     s3_secrets = credentials.s3_objects(s3, options.own_repository) if s3 else []
     if not skip_checks:
         _check_cluster(kube, objects, s3, then_wait and not (dry_run or diff))
-    credentials.refuse_others(kube, s3_secrets)
+    credentials.refuse_unmanaged(kube, s3_secrets)
     s3_secrets = report_encryption.follow_settings(kube, s3_secrets, found.settings)
 
     def compare() -> Plan:

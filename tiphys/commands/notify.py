@@ -42,7 +42,7 @@ def test(cluster: Cluster, timeout: float) -> None:
     else:
         raise ToolError(f"{name} has not ended within {timeout:g} s; follow it with `tiphys wait {name}`")
     if not (results := outputs_of(run).get("results")):
-        why = " ".join(failure.reason for failure in Run(run).failures) or run["status"].get("message", "")
-        raise ToolError(f"the test did not run: {why} See `tiphys logs {name}`")
+        reason = " ".join(failure.reason for failure in Run(run).failures) or run["status"].get("message", "")
+        raise ToolError(f"the test did not run: {reason} See `tiphys logs {name}`")
     click.echo(results)
     sys.exit(0 if phase_of(run) == "Succeeded" else 1)

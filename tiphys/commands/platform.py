@@ -205,7 +205,7 @@ def _end_supervisor(home: Path, live: object) -> None:
 
 def _purge(home: Path) -> None:
     """Delete the platform's folder. If it is a symlink or a mount point, delete only its contents."""
-    from tiphys.local.platform.record import FILE_SYSTEMS_OWN, STAMP, other_files
+    from tiphys.local.platform.record import LOST_AND_FOUND, STAMP, other_files
 
     if not home.exists():
         return
@@ -213,7 +213,7 @@ def _purge(home: Path) -> None:
         raise click.ClickException(
             f"nothing was deleted: {home} is not a platform folder, because it contains {others}"
         )
-    files = [path for path in home.iterdir() if path.name != FILE_SYSTEMS_OWN]
+    files = [path for path in home.iterdir() if path.name != LOST_AND_FOUND]
     # A marker file identifies the folder as a platform folder, so delete the marker last.
     # If a purge is interrupted, the marker file lets the next purge recognize the folder.
     for path in sorted(files, key=lambda path: path.name == STAMP):

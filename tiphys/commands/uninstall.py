@@ -56,7 +56,7 @@ def uninstall(
     for line in blocking:
         click.echo(line, err=True)
     if dry_run:
-        for item in [*removal.going, *([removal.namespace] if removal.namespace and removal.takes_namespace else [])]:
+        for item in [*removal.objects, *([removal.namespace] if removal.namespace and removal.takes_namespace else [])]:
             click.echo(f"would be removed: {display_name(item)}")
     for item in removal.kept:
         click.echo(f"kept on request: {display_name(item)}")
@@ -71,7 +71,7 @@ def uninstall(
             "nothing was removed, because of the unfinished work listed above. Wait for it to end (`tiphys runs`), "
             "or stop it with `tiphys stop RUN`"
         )
-    summary = f"{len(removal.going)} objects from namespace {kube.namespace} at {kube.cluster.host}"
+    summary = f"{len(removal.objects)} objects from namespace {kube.namespace} at {kube.cluster.host}"
     if not yes:
         click.confirm(f"Remove {summary}?", abort=True)
     try:

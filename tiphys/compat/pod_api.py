@@ -12,7 +12,7 @@ from urllib.error import HTTPError
 from steps.kube.client import Object
 from steps.kube.connection import NoAnswer, read_body
 from steps.polling import poll
-from tiphys.local.containers.helper import PATIENCE_SECONDS, PodsKube, connect
+from tiphys.local.containers.helper import RETRY_SECONDS, PodsKube, connect
 
 
 class Api(PodsKube):
@@ -26,7 +26,7 @@ class Api(PodsKube):
 
     def call(self, method: str, path: str, body: Any = None, content_type: str = "application/json") -> Object:
         """Send a request. Raise `OSError` if the API server stays unreachable for a minute."""
-        for _ in poll(PATIENCE_SECONDS, interval=0.2):
+        for _ in poll(RETRY_SECONDS, interval=0.2):
             try:
                 response = self._connection.request(method, path, body=body, content_type=content_type)
                 content = read_body(response)

@@ -20,7 +20,7 @@ INDENT = "   "
 COLORS = {"PASS": "green", "FAIL": "red"}
 
 
-def say(text: str, indent: str = INDENT) -> None:
+def print_paragraph(text: str, indent: str = INDENT) -> None:
     """Print a wrapped paragraph."""
     wrapper = textwrap.TextWrapper(WIDTH, indent, indent, break_long_words=False, break_on_hyphens=False)
     # Use `print`, because `click.echo` would bypass the spinner's redirection of stdout.
@@ -56,7 +56,9 @@ def print_result(report: Mapping[str, Any], page: Path) -> None:
             click.echo(f"{INDENT}{title:<16}{form.format(value)}")
     best = max(report["advice"], key=lambda advice: advice["gain_seconds"] or 0, default=None)
     if best and (gain := best["gain_seconds"] or 0) >= 1:
-        say(f"Advice: {best['title']}. That saves about {gain:.0f} s; the report has the command and the drawback.")
+        print_paragraph(
+            f"Advice: {best['title']}. That saves about {gain:.0f} s; the report has the command and the drawback."
+        )
 
 
 def print_next_steps(cluster: str, stays_up: bool) -> None:

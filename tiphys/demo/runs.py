@@ -13,6 +13,7 @@ from typing import Any
 from urllib3.exceptions import HTTPError
 
 from steps.kube.client import Object
+from steps.kube.workflows import OVER
 from steps.polling import poll
 from tiphys.local.platform.access import WEBHOOK_KEY, WEBHOOK_SECRET
 from tiphys.local.process.settings import Settings
@@ -20,7 +21,7 @@ from tiphys.runs.api import Address, Cluster
 from tiphys.runs.arguments import workflow
 from tiphys.runs.errors import NotFound, ToolError, Unreachable
 from tiphys.runs.following import FAILED, OUTAGE_SECONDS
-from tiphys.runs.nodes import ENDED, outputs_of, phase_of, rows, waits_for
+from tiphys.runs.nodes import outputs_of, phase_of, rows, waits_for
 from tiphys.runs.reports import PAGE, artifacts, fetch
 from tiphys.runs.resuming import stop
 from tiphys.runs.step_messages import StepMessages
@@ -86,7 +87,7 @@ class Runs:
     def _poll(self, name: str, watch: Callable[[Object], None] | None) -> Object:
         for _ in poll(math.inf, interval=POLL_SECONDS):
             run = self._read(name)
-            if phase_of(run) in ENDED:
+            if phase_of(run) in OVER:
                 break
             if watch:
                 if action := waits_for(run):
@@ -117,6 +118,6 @@ class Runs:
     def _failure(self, run: Object) -> ToolError:
         messages = StepMessages(self._cluster)
         messages.poll(run)
-        causes = [messages.why.get(row.id) or row.message for row in rows(run) if row.pod and row.phase in FAILED]
+        causes = [messages.errors.get(row.id) or row.message for row in rows(run) if row.pod and row.phase in FAILED]
         cause = next(filter(None, causes), run["status"].get("message") or "it produced no report")
         return ToolError(f"run {run['metadata']['name']} failed: {' '.join(cause.split())}")

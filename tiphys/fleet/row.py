@@ -41,9 +41,9 @@ class Row:
     unknown: set[str] = field(default_factory=set)
     notes: list[str] = field(default_factory=list)
 
-    def mark_unknown(self, why: object, *fields: str) -> None:
+    def mark_unknown(self, reason: object, *fields: str) -> None:
         self.unknown.update(fields)
-        self.notes.append(str(why))
+        self.notes.append(str(reason))
 
     def values(self) -> dict[str, Any]:
         """Return the row as JSON values. Missing records are null, and unreadable values are "unknown"."""

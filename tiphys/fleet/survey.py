@@ -66,8 +66,8 @@ def survey(
         return [row.result() for rows in started for row in rows], notes
 
 
-def _unreadable(namespace: str, why: str) -> Row:
-    return Row(namespace, "", unknown=set(DETAILS), notes=[why])
+def _unreadable(namespace: str, reason: str) -> Row:
+    return Row(namespace, "", unknown=set(DETAILS), notes=[reason])
 
 
 def _row(namespace: Namespace, name: str, resource: Object | None, buckets: Buckets, now: datetime) -> Row:
@@ -109,9 +109,9 @@ def _add_stored(row: Row, stored: StoredCluster, created: datetime | None) -> No
     with _or_unknown(row, "recoverable"):
         row.recoverable = stored.recoverable(created)
     if stored.unreadable:
-        name, why = max(stored.unreadable.items())
+        name, reason = max(stored.unreadable.items())
         empty = [field for field in ("backup", "verification", "recoverable") if getattr(row, field) is None]
-        row.mark_unknown(f"backup {name} cannot be read: {why}", *empty)
+        row.mark_unknown(f"backup {name} cannot be read: {reason}", *empty)
 
 
 @contextmanager

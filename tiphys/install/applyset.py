@@ -38,10 +38,10 @@ def labels(namespace: str) -> dict[str, str]:
     return {MANAGED_BY: TOOL, PART_OF: set_id(namespace)}
 
 
-def member(one: Object, namespace: str) -> Object:
+def member(obj: Object, namespace: str) -> Object:
     """Return a copy of an object with the ApplySet labels added."""
-    meta = one["metadata"]
-    return {**one, "metadata": {**meta, "labels": {**(meta.get("labels") or {}), **labels(namespace)}}}
+    meta = obj["metadata"]
+    return {**obj, "metadata": {**meta, "labels": {**(meta.get("labels") or {}), **labels(namespace)}}}
 
 
 def owner(live: Object) -> str:
@@ -59,8 +59,8 @@ def is_member(live: Object, namespace: str) -> bool:
     return owner(live) == set_id(namespace) and not live["metadata"].get("ownerReferences")
 
 
-def group_kind(one: Object) -> GroupKind:
-    return str(one["apiVersion"]).rpartition("/")[0], str(one["kind"])
+def group_kind(obj: Object) -> GroupKind:
+    return str(obj["apiVersion"]).rpartition("/")[0], str(obj["kind"])
 
 
 def parent(

@@ -211,8 +211,8 @@ def bus_version(kube: Kube, controllers: Controllers, objects: list[Object]) -> 
         }
         if supported and (missing := sorted(required - set(supported))):
             text = f"Argo Events does not support JetStream {', '.join(missing)}, so the event bus cannot start"
-            where = f"ConfigMap that {workload['metadata']['namespace']}/{workload['metadata']['name']} mounts"
-            fix = (f"supported: {', '.join(supported)}", f"add the version to the {where}, key {_EVENTS_SETTINGS}")
+            location = f"ConfigMap that {workload['metadata']['namespace']}/{workload['metadata']['name']} mounts"
+            fix = (f"supported: {', '.join(supported)}", f"add the version to the {location}, key {_EVENTS_SETTINGS}")
             yield Finding(BUS_VERSION, ERROR, text, fix)
 
 

@@ -31,11 +31,11 @@ def kinds(kube: Kube, part: Upstream) -> Finding:
     """Check that a dependency's CRDs are installed."""
     existing = {resource.kind for resource in kube.resources_of(part.api)}
     missing = [kind for kind in part.kinds if kind not in existing]
-    name = f"{part.word}-kinds"
+    name = f"{part.check_prefix}-kinds"
     if missing:
         text = f"{part.name}: missing {', '.join(missing)} in {part.api}"
         optional = ("or install without the webhook: --no-events",) if part is upstream.EVENTS else ()
-        return Finding(name, ERROR, text, ("install it:", *part.how, *optional), blocks=True)
+        return Finding(name, ERROR, text, ("install it:", *part.install_commands, *optional), blocks=True)
     return Finding(name, OK, f"{part.name}: {', '.join(part.kinds)} in {part.api}")
 
 
@@ -136,9 +136,9 @@ def _survives_eviction(bus: Object) -> bool:
     return jetstream is None or jetstream.get("persistence") is not None
 
 
-def unready(one: Object) -> str:
+def unready(obj: Object) -> str:
     """Return the unmet conditions of an Argo Events object, or "" if it is ready."""
-    conditions = (one.get("status") or {}).get("conditions") or []
+    conditions = (obj.get("status") or {}).get("conditions") or []
     if not conditions:
         return "Argo Events has not reconciled it yet"
     return ", ".join(

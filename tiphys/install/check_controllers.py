@@ -30,11 +30,11 @@ class Controllers:
 
     Attributes:
         workloads: Pairs of workload and controller container. Those with ready pods come first.
-        spaces: Namespaces that were searched. Empty if all namespaces were searched.
+        namespaces: Namespaces that were searched. Empty if all namespaces were searched.
     """
 
     workloads: list[tuple[Object, Object]] = field(default_factory=list)
-    spaces: list[str] = field(default_factory=list)
+    namespaces: list[str] = field(default_factory=list)
 
     @property
     def is_stand_in(self) -> bool:
@@ -52,47 +52,49 @@ def find_controllers(kube: Kube, part: Upstream) -> Controllers:
 
 def check(kube: Kube, part: Upstream, found: Controllers) -> Finding:
     """Check that a dependency's controller is running, has a supported version, and watches the namespace."""
-    name = f"{part.word}-controller"
+    name = f"{part.check_prefix}-controller"
     if kube.cluster.where.platform is not None:
         return Finding(name, OK, f"{part.name}: provided by the local platform (`tiphys status`)")
     if not found.workloads:
-        where = (
-            f"in {', '.join(found.spaces)}; you cannot list other namespaces" if found.spaces else "in any namespace"
+        location = (
+            f"in {', '.join(found.namespaces)}; you cannot list other namespaces"
+            if found.namespaces
+            else "in any namespace"
         )
         fix = (
             f"searched for a Deployment or StatefulSet with the image {' or '.join(part.images)},",
             f"or with the label {_LABEL}part-of={part.part_of}",
             "ignore this if it runs outside your view of the cluster; otherwise install it:",
-            *part.how,
+            *part.install_commands,
         )
-        return Finding(name, WARNING, f"{part.name}: no controller found {where}", fix)
+        return Finding(name, WARNING, f"{part.name}: no controller found {location}", fix)
     workload, container = found.workloads[0]
     meta = workload["metadata"]
-    where = f"{part.name} {container['image'].rpartition('/')[2]} in {meta['namespace']}"
+    location = f"{part.name} {container['image'].rpartition('/')[2]} in {meta['namespace']}"
     if not _ready(workload):
         command = f"kubectl -n {meta['namespace']} describe {workload['kind'].lower()} {meta['name']}"
-        return Finding(name, ERROR, f"{where}: none of its pods is ready", (f"for details: {command}",))
+        return Finding(name, ERROR, f"{location}: none of its pods is ready", (f"for details: {command}",))
     if (watched := watched_namespaces(container, meta["namespace"])) and kube.namespace not in watched:
-        text = f"{where} watches only namespace {', '.join(sorted(watched))}, not {kube.namespace}"
+        text = f"{location} watches only namespace {', '.join(sorted(watched))}, not {kube.namespace}"
         return Finding(
             name, ERROR, text, ("configure it to watch all namespaces, or install into a watched namespace with -n",)
         )
     if found.is_stand_in:
-        return Finding(name, OK, f"{where}: the stand-in, for tests and trials only")
+        return Finding(name, OK, f"{location}: the stand-in, for tests and trials only")
     installed = upstream.parsed(container["image"])
     if installed and installed < part.oldest[: len(installed)]:
         oldest = ".".join(map(str, part.oldest))
         consequence = (f"with that version, {part.lacked}",) if part.lacked else ()
-        fix = (*consequence, f"upgrade it to {part.version}:", *part.how)
-        return Finding(name, ERROR, f"{where} is older than {oldest}", fix)
+        fix = (*consequence, f"upgrade it to {part.version}:", *part.install_commands)
+        return Finding(name, ERROR, f"{location} is older than {oldest}", fix)
     # A tag such as `latest` or `v3.7` does not show which patch release is running.
     if installed and len(installed) == 3:
         problems = [problem for problem in part.problems if problem.first <= installed < problem.fixed]
         if problems:
             fixed = ".".join(map(str, max(problem.fixed for problem in problems)))
             effects = "; ".join(problem.effect for problem in problems)
-            return Finding(name, WARNING, f"{where}: {effects}", (f"upgrade it to {fixed} or later",))
-    return Finding(name, OK, where)
+            return Finding(name, WARNING, f"{location}: {effects}", (f"upgrade it to {fixed} or later",))
+    return Finding(name, OK, location)
 
 
 def _workloads(kube: Kube, part: Upstream) -> tuple[list[Object], list[str]]:

@@ -47,10 +47,10 @@ def check(kube: Kube, s3: S3 | None) -> Finding:
         )
         return Finding("s3", ERROR, text, label)
     folder = f"folder {settings.prefix} of " if settings.prefix else ""
-    where = f"{folder}bucket {settings.bucket} at {settings.endpoint or 'AWS'}"
+    location = f"{folder}bucket {settings.bucket} at {settings.endpoint or 'AWS'}"
     try:
         with open_bucket(settings) as bucket:
-            return Finding("s3", OK, f"{where} is reachable from this machine", _note_on_unprefixed(bucket))
+            return Finding("s3", OK, f"{location} is reachable from this machine", _note_on_unprefixed(bucket))
     except ToolError as error:
         cause = error.__cause__
         host = urlsplit(settings.endpoint or "").hostname or ""
@@ -59,12 +59,12 @@ def check(kube: Kube, s3: S3 | None) -> Finding:
             # Report only a warning, because this check cannot reach a cluster-internal host from outside the cluster.
             # An HTTP error from such a host is also only a warning, because a proxy may have sent the response.
             return Finding(
-                "s3", WARNING, f"{where} has a cluster-internal address and cannot be checked from this machine"
+                "s3", WARNING, f"{location} has a cluster-internal address and cannot be checked from this machine"
             )
         text = str(cause) if cause else error.message
         if settings.access_key is None and not is_unreachable:
             return Finding(
-                "s3", WARNING, f"{where} was checked without keys, because the pods use a workload identity: {text}"
+                "s3", WARNING, f"{location} was checked without keys, because the pods use a workload identity: {text}"
             )
         if isinstance(cause, StepError) and is_denied(cause):
             return Finding(

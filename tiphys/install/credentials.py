@@ -180,7 +180,7 @@ def s3_objects(s3: S3, own_repository: bool = False) -> list[Object]:
     return [_secret(S3_SECRET, s3.data()), config]
 
 
-def refuse_others(kube: Kube, objects: list[Object]) -> None:
+def refuse_unmanaged(kube: Kube, objects: list[Object]) -> None:
     """Raise ToolError if one of the objects already exists and was not created by `tiphys install`."""
     for manifest in objects:
         live = kube.find(manifest)

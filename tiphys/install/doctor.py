@@ -40,26 +40,30 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
     sources = [manifest for manifest in objects if manifest["kind"] == "EventSource"]
     events = kube.in_namespace(sources[0]["metadata"].get("namespace", "") if sources else "")
     needed = [part for part in upstream.ALL if sources or part is not upstream.EVENTS]
-    controllers = {part.word: check_controllers.find_controllers(kube, part) for part in needed}
-    workflows = controllers[upstream.WORKFLOWS.word]
+    controllers = {part.check_prefix: check_controllers.find_controllers(kube, part) for part in needed}
+    workflows = controllers[upstream.WORKFLOWS.check_prefix]
     configs = argo_config.read_all(kube, workflows)
     instance_id = instance.id_of(objects)
     if config := argo_config.responsible(configs, kube.namespace, instance_id):
-        controllers[upstream.WORKFLOWS.word] = replace(workflows, workloads=[(config.workload, config.container)])
+        controllers[upstream.WORKFLOWS.check_prefix] = replace(
+            workflows, workloads=[(config.workload, config.container)]
+        )
     for part in needed:
         kinds = check_cluster.kinds(kube, part)
         yield kinds
         # If a dependency's CRDs are missing, it has just been reported as absent, so do not check its controller.
         if not kinds.blocks:
-            yield check_controllers.check(events if part is upstream.EVENTS else kube, part, controllers[part.word])
-    yield from check_argo.check(kube, configs, instance_id, seen_all=not workflows.spaces)
-    yield from check_argo.requeue_time(controllers[upstream.WORKFLOWS.word])
+            yield check_controllers.check(
+                events if part is upstream.EVENTS else kube, part, controllers[part.check_prefix]
+            )
+    yield from check_argo.check(kube, configs, instance_id, seen_all=not workflows.namespaces)
+    yield from check_argo.requeue_time(controllers[upstream.WORKFLOWS.check_prefix])
     if sources:
-        yield from check_argo.bus_version(kube, controllers[upstream.EVENTS.word], objects)
+        yield from check_argo.bus_version(kube, controllers[upstream.EVENTS.check_prefix], objects)
     yield check_cluster.storage_class(kube)
     is_shared = events.namespace != kube.namespace
     with_bus = bool(sources) and not is_shared
-    yield from check_cluster.namespace(kube, controllers[upstream.MYSQL.word], with_bus=with_bus)
+    yield from check_cluster.namespace(kube, controllers[upstream.MYSQL.check_prefix], with_bus=with_bus)
     if is_shared:
         yield from check_cluster.event_bus(events, is_shared=True)
     if sources:

@@ -47,9 +47,9 @@ def assign(objects: list[Object], instance_id: str) -> list[Object]:
     return assigned
 
 
-def ids_of(one: Object) -> set[str]:
+def ids_of(obj: Object) -> set[str]:
     """Return the instance IDs of the runs that an object starts. The set includes "" if a run would have no ID."""
-    return {instance_labels(part).get(INSTANCE_LABEL, "") for part in _labelled_parts(one)}
+    return {instance_labels(part).get(INSTANCE_LABEL, "") for part in _labelled_parts(obj)}
 
 
 def id_of(objects: Iterable[Object]) -> str:

@@ -52,7 +52,7 @@ def commands(config: Path, keys: Path, image: str | None) -> list[str]:
         lines.append(f"env BUILDX_NO_DEFAULT_ATTESTATIONS=1 docker build -f images/step/Dockerfile -t {image} .")
         lines.append(f"kind load docker-image --name {NAME} {image}")
     for part in upstream.ALL:
-        lines += part.how
+        lines += part.install_commands
     lines.append(f"kubectl apply -k {shlex.quote(str(pack.folder() / S3))}")
     lines.append(f"kubectl -n {S3} create secret generic s3 --from-env-file={shlex.quote(str(keys))}")
     for namespace in (*(part.namespace for part in upstream.ALL), S3):

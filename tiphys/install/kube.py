@@ -105,22 +105,22 @@ class Kube:
         groups = self.call("GET", "/apis").get("groups") or []
         return {"": "v1"} | {group["name"]: group["preferredVersion"]["groupVersion"] for group in groups}
 
-    def path_of(self, one: Object) -> str:
-        resource = self.resource(one["apiVersion"], one["kind"])
-        return resource.path(one["metadata"].get("namespace") or self.namespace, one["metadata"]["name"])
+    def path_of(self, obj: Object) -> str:
+        resource = self.resource(obj["apiVersion"], obj["kind"])
+        return resource.path(obj["metadata"].get("namespace") or self.namespace, obj["metadata"]["name"])
 
     def get(self, resource: str, name: str, namespace: str = "") -> Object:
         """Return a namespaced object by the plural name of its resource. `namespace` defaults to the client's."""
         return self.call("GET", path_to(resource, namespace or self.namespace, name))
 
-    def find(self, one: Object) -> Object | None:
+    def find(self, obj: Object) -> Object | None:
         """Return the live version of an object, or None if it does not exist."""
         try:
-            return self.call("GET", self.path_of(one))
+            return self.call("GET", self.path_of(obj))
         except NotFound:
             return None
 
-    def apply(self, one: Object, *, force: bool = False, dry_run: bool = False) -> Object:
+    def apply(self, obj: Object, *, force: bool = False, dry_run: bool = False) -> Object:
         """Apply an object with server-side apply, and return the result.
 
         Raises:
@@ -129,14 +129,14 @@ class Kube:
         query = {"fieldManager": MANAGER, "force": str(force).lower(), "fieldValidation": "Strict"}
         if dry_run:
             query["dryRun"] = "All"
-        return self.call("PATCH", self.path_of(one), one, query=query, content_type=APPLY)
+        return self.call("PATCH", self.path_of(obj), obj, query=query, content_type=APPLY)
 
-    def create(self, one: Object) -> bool:
+    def create(self, obj: Object) -> bool:
         """Create an object. Return False if it already exists."""
-        resource = self.resource(one["apiVersion"], one["kind"])
-        path = resource.path(one["metadata"].get("namespace") or self.namespace)
+        resource = self.resource(obj["apiVersion"], obj["kind"])
+        path = resource.path(obj["metadata"].get("namespace") or self.namespace)
         try:
-            self.call("POST", path, one, query={"fieldManager": MANAGER})
+            self.call("POST", path, obj, query={"fieldManager": MANAGER})
         except Conflict:
             return False
         return True
@@ -178,14 +178,14 @@ class Kube:
         return bool(self.call("POST", path, review)["status"].get("allowed"))
 
 
-def display_name(one: Object) -> str:
+def display_name(obj: Object) -> str:
     """Return ``Kind/name`` for an object."""
-    return f"{one['kind']}/{one['metadata']['name']}"
+    return f"{obj['kind']}/{obj['metadata']['name']}"
 
 
-def without_server_fields(one: Object) -> Object:
+def without_server_fields(obj: Object) -> Object:
     """Return an object without the fields that the API server manages."""
-    cleaned: Object = json.loads(json.dumps(one))
+    cleaned: Object = json.loads(json.dumps(obj))
     cleaned.pop("status", None)
     for key in ("managedFields", "resourceVersion", "uid", "creationTimestamp", "generation", "selfLink"):
         cleaned["metadata"].pop(key, None)

@@ -106,10 +106,10 @@ def _moved(objects: list[Object], namespace: str) -> list[Object]:
     return moved
 
 
-def key_of(one: Object) -> tuple[str, str, str]:
+def key_of(obj: Object) -> tuple[str, str, str]:
     """Return the group, kind and name, which identify an object within an installation."""
-    version = str(one["apiVersion"])
-    return version.rpartition("/")[0], str(one["kind"]), str(one["metadata"]["name"])
+    version = str(obj["apiVersion"])
+    return version.rpartition("/")[0], str(obj["kind"]), str(obj["metadata"]["name"])
 
 
 def _copy(value: _T) -> _T:

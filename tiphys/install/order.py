@@ -30,6 +30,6 @@ def rank(kind: str) -> int:
     return _ORDER.index(kind) if kind in _ORDER else _ORDER.index("WorkflowTemplate")
 
 
-def sort_key(one: dict[str, Any]) -> tuple[int, str]:
+def sort_key(obj: dict[str, Any]) -> tuple[int, str]:
     """Return a sort key that puts objects in the order in which their kinds are applied, and then by name."""
-    return rank(str(one["kind"])), str(one["metadata"]["name"])
+    return rank(str(obj["kind"])), str(obj["metadata"]["name"])

@@ -201,11 +201,11 @@ def _is_selected(manifest: Object, options: InstallOptions) -> bool:
     return optional.get(parts.part_of(manifest), True)
 
 
-def certificates(one: Object) -> set[str]:
+def certificates(obj: Object) -> set[str]:
     """Return the names of the TLS Secrets that an EventSource's endpoints use."""
-    if one["kind"] != "EventSource":
+    if obj["kind"] != "EventSource":
         return set()
-    spec = one["spec"]
+    spec = obj["spec"]
     endpoints = [*spec.get("webhook", {}).values(), *(hook["webhook"] for hook in spec.get("github", {}).values())]
     return {webhook["serverCertSecret"]["name"] for webhook in endpoints if "serverCertSecret" in webhook}
 

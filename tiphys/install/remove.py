@@ -50,14 +50,14 @@ class Removal:
     """The objects that an uninstall would delete and keep.
 
     Attributes:
-        going: Objects to delete, in order, ending with the ApplySet parent.
+        objects: Objects to delete, in order, ending with the ApplySet parent.
         kept: Secrets that the user asked to keep.
         namespace: The Namespace if the install created it, or None.
         others: Other objects in the namespace, as ``Kind/name``. The namespace is kept if there are any.
         notes: Messages for the user about anything else that is kept.
     """
 
-    going: list[Object]
+    objects: list[Object]
     kept: list[Object]
     namespace: Object | None
     others: list[str]
@@ -205,8 +205,8 @@ def execute(kube: Kube, removal: Removal, *, seconds: float, report: Report) -> 
         ToolError: Some objects still exist after `seconds`.
     """
     deadline = polling.now() + seconds
-    delete_objects(kube, removal.going[:-1], deadline, report)
-    _remove(kube, removal.going[-1:], deadline, report)
+    delete_objects(kube, removal.objects[:-1], deadline, report)
+    _remove(kube, removal.objects[-1:], deadline, report)
     # List the namespace's objects again, because the deletions also removed dependents such as volume claims.
     others = all_objects(kube)
     if removal.namespace is not None and not others:

@@ -22,7 +22,7 @@ class Upstream:
     """A third-party component that Tiphys depends on.
 
     Attributes:
-        word: Prefix of the names of its doctor checks.
+        check_prefix: Prefix of the names of its doctor checks.
         version: The version that Tiphys was developed against.
         oldest: Minimum supported version.
         namespace: Default namespace in its upstream manifests.
@@ -30,13 +30,13 @@ class Upstream:
         part_of: Value of its `app.kubernetes.io/part-of` label.
         api: API group and version of its kinds.
         kinds: The kinds that Tiphys uses.
-        how: Commands that install `version`.
+        install_commands: Commands that install `version`.
         lacked: Explanation of why versions before `oldest` do not work, or "".
         problems: Known problems of supported versions.
     """
 
     name: str
-    word: str
+    check_prefix: str
     version: str
     oldest: Version
     namespace: str
@@ -44,7 +44,7 @@ class Upstream:
     part_of: str
     api: str
     kinds: tuple[str, ...]
-    how: tuple[str, ...]
+    install_commands: tuple[str, ...]
     lacked: str = ""
     problems: tuple[KnownProblem, ...] = ()
 
@@ -57,7 +57,7 @@ _OPEN_TEMPLATES = (
 
 WORKFLOWS = Upstream(
     name="Argo Workflows",
-    word="workflows",
+    check_prefix="workflows",
     version="v4.1.2",
     oldest=(3, 7),
     namespace="argo",
@@ -65,7 +65,7 @@ WORKFLOWS = Upstream(
     part_of="argo-workflows",
     api="argoproj.io/v1alpha1",
     kinds=("Workflow", "WorkflowTemplate", "CronWorkflow", "WorkflowTaskResult"),
-    how=(
+    install_commands=(
         "kubectl create namespace argo",
         "kubectl apply --server-side -n argo -f "
         "https://github.com/argoproj/argo-workflows/releases/download/v4.1.2/install.yaml",
@@ -80,7 +80,7 @@ WORKFLOWS = Upstream(
 )
 EVENTS = Upstream(
     name="Argo Events",
-    word="events",
+    check_prefix="events",
     version="v1.9.11",
     # The first version whose Sensors support dlqTrigger (pkg/apis/events/v1alpha1/sensor_types.go).
     oldest=(1, 9, 3),
@@ -89,7 +89,7 @@ EVENTS = Upstream(
     part_of="argo-events",
     api="argoproj.io/v1alpha1",
     kinds=("EventBus", "EventSource", "Sensor"),
-    how=(
+    install_commands=(
         "kubectl create namespace argo-events",
         "kubectl apply --server-side -f "
         "https://raw.githubusercontent.com/argoproj/argo-events/v1.9.11/manifests/install.yaml",
@@ -101,7 +101,7 @@ EVENTS = Upstream(
 )
 MYSQL = Upstream(
     name="MySQL Operator",
-    word="operator",
+    check_prefix="operator",
     version="9.1.0-2.2.2",
     oldest=(8, 4),
     namespace="mysql-operator",
@@ -109,7 +109,7 @@ MYSQL = Upstream(
     part_of="mysql-operator",
     api="mysql.oracle.com/v2",
     kinds=("InnoDBCluster", "MySQLBackup"),
-    how=(
+    install_commands=(
         "kubectl apply -f https://raw.githubusercontent.com/mysql/mysql-operator/9.1.0-2.2.2/deploy/deploy-crds.yaml",
         "kubectl apply -f "
         "https://raw.githubusercontent.com/mysql/mysql-operator/9.1.0-2.2.2/deploy/deploy-operator.yaml",

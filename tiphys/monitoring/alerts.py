@@ -7,13 +7,13 @@ from typing import Any
 
 from steps.health.backup_limit import BACKUP_DUE_HOURS
 from tiphys.monitoring.queries import (
-    KEPT,
+    RETENTION,
     by_namespace,
     existing,
     last_check,
     latest,
+    maximum,
     missing_backups,
-    most,
     reported,
     schedule_age,
     series,
@@ -60,7 +60,7 @@ def _verdict(verdict: str) -> str:
 
 
 def _schedules(**matchers: str) -> str:
-    return by_namespace(f"last_over_time({series(_SCHEDULES, **matchers)}[{KEPT}])")
+    return by_namespace(f"last_over_time({series(_SCHEDULES, **matchers)}[{RETENTION}])")
 
 
 def _overdue(last: str, seconds: int, installed: str) -> str:
@@ -121,7 +121,7 @@ ALERTS = (
     ),
     Alert(
         "TiphysLostWrites",
-        existing(f"{most(series('tiphys_lost_writes'), 'runbook', 'fault')} > 0"),
+        existing(f"{maximum(series('tiphys_lost_writes'), 'runbook', 'fault')} > 0"),
         "critical",
         "0m",
         "The last run of a runbook or fault lost acknowledged writes.",

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from tiphys.monitoring.queries import (
-    KEPT,
+    RETENTION,
     added,
     backup_age,
     backup_limit,
@@ -16,7 +16,7 @@ from tiphys.monitoring.queries import (
     existing,
     last_check,
     latest,
-    most,
+    maximum,
     reported,
     schedule_age,
     series,
@@ -45,7 +45,7 @@ def _chosen(expression: str) -> str:
 
 
 def _gauge(name: str, *labels: str) -> str:
-    return _chosen(most(_series(name), *labels))
+    return _chosen(maximum(_series(name), *labels))
 
 
 @dataclass(frozen=True)
@@ -241,7 +241,7 @@ PANELS = (
         "timeseries",
         [
             (f"time() - {last_check(**_NAMESPACE)}", "{{cluster_namespace}} hourly check"),
-            (f"time() - {by_namespace(f'last_over_time({_REAPED}[{KEPT}])')}", "{{cluster_namespace}} reap"),
+            (f"time() - {by_namespace(f'last_over_time({_REAPED}[{RETENTION}])')}", "{{cluster_namespace}} reap"),
         ],
         "s",
         8,
@@ -296,7 +296,7 @@ def _choice(name: str, label: str) -> dict[str, Any]:
     # Fill the drop-down list from the health check's metric as well as from the run counter.
     # The run counter alone would miss a cluster that is checked hourly but has never been the target of a run.
     names = map(series, ("tiphys_runs_total", "tiphys_cluster_seen_timestamp_seconds"))
-    query = f"query_result({most(' or '.join(f'last_over_time({each}[$__range])' for each in names))})"
+    query = f"query_result({maximum(' or '.join(f'last_over_time({each}[$__range])' for each in names))})"
     return {
         "name": name,
         "label": name.capitalize(),

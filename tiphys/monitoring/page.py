@@ -112,7 +112,7 @@ def metrics_page() -> str:
         labels = ", ".join(f"`{label}`" for label in first.all_labels[1:])
         runbooks = sorted({runbook for item in rows for runbook in item.runbooks})
         templates = ", ".join(f"`{runbook}`" for runbook in runbooks) or "every runbook with a `cluster` parameter"
-        lines.append(f"| `{first.seen_as}` | {kind} | {labels} | {first.help} | {templates} |")
+        lines.append(f"| `{first.full_name}` | {kind} | {labels} | {first.help} | {templates} |")
     alerts = ["| alert | severity | condition |", "| --- | --- | --- |"]
     alerts += [f"| `{item.name}` | {item.severity} | {item.when} |" for item in ALERTS]
     return "\n".join([*lines, "", _TAIL, *alerts, "", _AFTER_ALERTS])

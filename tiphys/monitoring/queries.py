@@ -7,13 +7,13 @@ from steps.health.backup_limit import BACKUP_DUE_HOURS
 from workflows.metrics import METRICS
 
 CLUSTER = ("cluster_namespace", "cluster")
-KEPT = "30d"
+RETENTION = "30d"
 """Lookback window for the last value of a timestamp metric, which Argo's controller loses when it restarts."""
 
 LABELS: dict[str, frozenset[str]] = {}
 """Label names for each metric, keyed by Prometheus metric name."""
 for _metric in METRICS:
-    LABELS[_metric.seen_as] = LABELS.get(_metric.seen_as, frozenset()) | frozenset(_metric.all_labels)
+    LABELS[_metric.full_name] = LABELS.get(_metric.full_name, frozenset()) | frozenset(_metric.all_labels)
 
 RECENT = "1d"
 """Lookback window for the result of a health check.
@@ -40,10 +40,10 @@ def series(name: str, **matchers: str) -> str:
     metrics = [metric for metric in METRICS if metric.name == name]
     if not metrics:
         raise ValueError(f"metric {name!r} is not in workflows/metrics.py")
-    if unknown := sorted(set(matchers) - LABELS[metrics[0].seen_as]):
+    if unknown := sorted(set(matchers) - LABELS[metrics[0].full_name]):
         raise ValueError(f"metric {name} has no label {', '.join(unknown)}")
     selector = ", ".join(f"{label}{value}" for label, value in matchers.items())
-    return f"{metrics[0].seen_as}{{{selector}}}" if selector else metrics[0].seen_as
+    return f"{metrics[0].full_name}{{{selector}}}" if selector else metrics[0].full_name
 
 
 def with_cluster(expression: str) -> str:
@@ -54,7 +54,7 @@ def with_cluster(expression: str) -> str:
     return f'label_replace({expression}, "cluster", "$1", "exported_cluster", "(.+)")'
 
 
-def most(expression: str, *labels: str) -> str:
+def maximum(expression: str, *labels: str) -> str:
     """Aggregate an expression with `max` by cluster and `labels`.
 
     This merges the duplicate series that exist briefly while Argo's controller pod is being replaced.
@@ -70,23 +70,23 @@ def by_namespace(expression: str) -> str:
 def schedule_age(**matchers: str) -> str:
     """Return a query for the seconds since schedule-binlogs last succeeded."""
     selector = series("tiphys_binlog_schedule_timestamp_seconds", **matchers)
-    return f"time() - {by_namespace(f'last_over_time({selector}[{KEPT}])')}"
+    return f"time() - {by_namespace(f'last_over_time({selector}[{RETENTION}])')}"
 
 
 def latest(selector: str, *labels: str) -> str:
     """Return a query for the latest value of a timestamp metric, even across controller restarts."""
-    return most(f"last_over_time({selector}[{KEPT}])", *labels)
+    return maximum(f"last_over_time({selector}[{RETENTION}])", *labels)
 
 
-def added(selector: str, lasting: str) -> str:
-    """Return a query for a counter's increase over the range `lasting`, including the first value of any new series.
+def added(selector: str, period: str) -> str:
+    """Return a query for a counter's increase over the range `period`, including the first value of any new series.
 
     Argo's controller creates a counter only when it counts the first run, and `increase` ignores the first value of a
     series. Without this correction, the query would miss the first run of each kind, and the first run after a
     controller restart.
     """
-    grown = f"round(increase({selector}[{lasting}]))"
-    first = f"(min_over_time({selector}[{lasting}]) unless {selector} offset {lasting})"
+    grown = f"round(increase({selector}[{period}]))"
+    first = f"(min_over_time({selector}[{period}]) unless {selector} offset {period})"
     return f"({grown} + {first}) or {first} or {grown}"
 
 
@@ -94,7 +94,7 @@ def _recent(selector: str) -> str:
     return f"last_over_time({selector}[{RECENT}])"
 
 
-def last_check(window: str = KEPT, **matchers: str) -> str:
+def last_check(window: str = RETENTION, **matchers: str) -> str:
     """Return a query for the start time of the last hourly health check in each namespace."""
     return by_namespace(f"last_over_time({series('tiphys_check_timestamp_seconds', **matchers)}[{window}])")
 
@@ -117,7 +117,7 @@ def reported(selector: str, *labels: str) -> str:
     """
     newest = f"topk by ({_KEYS}) (1, {with_cluster(_recent(series(_SEEN)))})"
     earlier = f"{with_cluster(_recent(selector))} and ignoring (severity) {newest}"
-    return most(f"{with_cluster(selector)} or ({earlier})", *labels)
+    return maximum(f"{with_cluster(selector)} or ({earlier})", *labels)
 
 
 def backup_limit(**matchers: str) -> str:
@@ -128,8 +128,8 @@ def backup_limit(**matchers: str) -> str:
 def _backup_since_check(**matchers: str) -> str:
     """Return a query for the start time of the last backup run, if that run finished after the last health check."""
     start = _recent(series(_BACKUP_RUN, **matchers))
-    end = most(f"{start} + {_recent(series('tiphys_backup_duration_seconds'))}")
-    return f"({most(start)} and {end} > {most(_recent(series(_SEEN)))})"
+    end = maximum(f"{start} + {_recent(series('tiphys_backup_duration_seconds'))}")
+    return f"({maximum(start)} and {end} > {maximum(_recent(series(_SEEN)))})"
 
 
 def backup_age(**matchers: str) -> str:
@@ -151,7 +151,7 @@ def stale_backups() -> str:
     """
     by_default = (
         f"time() - {latest(series(_BACKUP_RUN))} > {BACKUP_DUE_HOURS * 3600} "
-        f"unless {most(_recent(series(_SEEN)))} unless on (cluster_namespace) {last_check(RECENT)}"
+        f"unless {maximum(_recent(series(_SEEN)))} unless on (cluster_namespace) {last_check(RECENT)}"
     )
     return existing(f"{backup_age()} > {backup_limit()} or ({by_default})")
 

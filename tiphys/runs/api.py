@@ -58,7 +58,7 @@ def address(kubeconfig: str | None, namespace: str | None) -> Address:
     return Address(path, settings if local else None, namespace, by_environment=not kubeconfig and not local)
 
 
-def safe(name: str, what: str = "run or template") -> str:
+def safe(name: str, noun: str = "run or template") -> str:
     """Return `name` if it is safe to use in a URL path.
 
     Raises:
@@ -66,7 +66,7 @@ def safe(name: str, what: str = "run or template") -> str:
             of a kind.
     """
     if not name or name in (".", "..") or set(name) & set("/?#%") or not name.isprintable() or " " in name:
-        raise ToolError(f"{name!r} is not a valid {what} name{'' if name else '; is a shell variable unset?'}")
+        raise ToolError(f"{name!r} is not a valid {noun} name{'' if name else '; is a shell variable unset?'}")
     return name
 
 

@@ -19,7 +19,7 @@ from steps.s3.bucket import Bucket
 from steps.s3.retry import ObjectUnreadable
 
 COLUMNS = ("name", "age", "size", "rows", "made by", "verified rto", "kept as")
-MOST_TABLES = 20
+MAX_TABLES = 20
 
 
 def decisions(
@@ -121,25 +121,25 @@ def unfinished_lines(catalog: Catalog, unfinished: Sequence[UnfinishedBackup]) -
     return lines
 
 
-def values_of(one: Backup, decision: Decision) -> dict[str, Any]:
+def values_of(backup: Backup, decision: Decision) -> dict[str, Any]:
     """Return a backup as plain values, for JSON and YAML."""
-    verification = one.verification
+    verification = backup.verification
     return {
-        "name": one.name,
-        "cluster": one.cluster,
-        "namespace": one.namespace,
-        **({"owner": one.owner} if one.owner else {}),
-        "begin": one.begin.isoformat(),
-        "end": one.end.isoformat(),
-        "rows": one.rows,
-        "bytes": one.size,
-        "method": one.method,
-        "selection": one.selection,
-        "omitted": list(one.omitted),
-        "encryption": dict(one.encryption) if one.encryption else None,
-        "serverVersion": one.server_version,
-        "gtidExecuted": one.gtid_executed,
-        **({"gtidAfter": one.gtid_after} if one.physical else {}),
+        "name": backup.name,
+        "cluster": backup.cluster,
+        "namespace": backup.namespace,
+        **({"owner": backup.owner} if backup.owner else {}),
+        "begin": backup.begin.isoformat(),
+        "end": backup.end.isoformat(),
+        "rows": backup.rows,
+        "bytes": backup.size,
+        "method": backup.method,
+        "selection": backup.selection,
+        "omitted": list(backup.omitted),
+        "encryption": dict(backup.encryption) if backup.encryption else None,
+        "serverVersion": backup.server_version,
+        "gtidExecuted": backup.gtid_executed,
+        **({"gtidAfter": backup.gtid_after} if backup.physical else {}),
         "verification": verification
         and {
             "verdict": verification.verdict,
@@ -154,47 +154,51 @@ def values_of(one: Backup, decision: Decision) -> dict[str, Any]:
     }
 
 
-def page(one: Backup, manifest: Manifest, decision: Decision, at: datetime, bucket: str, prefix: str = "") -> list[str]:
+def page(
+    backup: Backup, manifest: Manifest, decision: Decision, at: datetime, bucket: str, prefix: str = ""
+) -> list[str]:
     """Return the lines that `tiphys backups show` prints for a backup."""
     encryption = "none"
-    if one.encryption:
-        encryption = " ".join(f"{key}={value}" for key, value in one.encryption.items() if not isinstance(value, dict))
+    if backup.encryption:
+        encryption = " ".join(
+            f"{key}={value}" for key, value in backup.encryption.items() if not isinstance(value, dict)
+        )
     facts = {
-        "cluster": f"{one.namespace}/{one.cluster} (MySQL {one.server_version})",
-        "snapshot": f"{one.begin:%Y-%m-%d %H:%M:%S %Z} ({age(one.begin, at)} ago)",
-        "took": seconds((one.end - one.begin).total_seconds()),
-        "size": f"{size(one.size)} in {len(manifest.files)} files",
-        "rows": "not counted" if one.rows is None else f"{one.rows:,}",
-        "made by": one.method,
-        "owner": one.owner,
-        "contains only": one.selection,
-        "omitted": f"{', '.join(one.omitted)} (broken views)" if one.omitted else "",
+        "cluster": f"{backup.namespace}/{backup.cluster} (MySQL {backup.server_version})",
+        "snapshot": f"{backup.begin:%Y-%m-%d %H:%M:%S %Z} ({age(backup.begin, at)} ago)",
+        "took": seconds((backup.end - backup.begin).total_seconds()),
+        "size": f"{size(backup.size)} in {len(manifest.files)} files",
+        "rows": "not counted" if backup.rows is None else f"{backup.rows:,}",
+        "made by": backup.method,
+        "owner": backup.owner,
+        "contains only": backup.selection,
+        "omitted": f"{', '.join(backup.omitted)} (broken views)" if backup.omitted else "",
         "encrypted": encryption,
-        "verified": _describe_verification(one, at),
+        "verified": _describe_verification(backup, at),
         "kept" if decision.keep else "not kept": "; ".join(decision.reasons),
-        "location": f"s3://{bucket}/{'' if one.unprefixed else prefix}backups/{one.name}/",
-        "gtids": one.gtid_executed[:200] or "none",
+        "location": f"s3://{bucket}/{'' if backup.unprefixed else prefix}backups/{backup.name}/",
+        "gtids": backup.gtid_executed[:200] or "none",
     }
     if manifest.physical:
         recording = Recording.of(manifest)
         needs = ("version_compile_os", "version_compile_machine", "collation_server")
-        facts["gtids after"] = one.gtid_after[:200]
+        facts["gtids after"] = backup.gtid_after[:200]
         facts["unpacked"] = f"about {size(recording.disk_bytes)}"
         facts["needs"] = ", ".join(recording.settings.get(name, "?") for name in needs)
         facts["needs"] += ", a keyring" if recording.encrypted_tablespaces else ""
     if manifest.keyless:
         facts["no key"] = f"{', '.join(manifest.keyless[:5])}: restore with invisible-key=true"
     width = max(map(len, facts))
-    lines = [one.name, *(f"  {key.ljust(width)}  {value}" for key, value in facts.items() if value)]
+    lines = [backup.name, *(f"  {key.ljust(width)}  {value}" for key, value in facts.items() if value)]
     rows = [
         (count, f"{schema}.{table}") for schema, tables in manifest.tables.items() for table, count in tables.items()
     ]
     if rows:
         rows.sort(key=lambda pair: (-pair[0], pair[1]))
         lines += ["", f"  {len(rows)} tables:"]
-        lines += [f"  {count:>14,}  {name}" for count, name in rows[:MOST_TABLES]]
-        lines += [f"  and {len(rows) - MOST_TABLES} more (-o json)"] if len(rows) > MOST_TABLES else []
-    return [*lines, "", f"Restore it: tiphys submit restore -p cluster=... -p backup={one.name} --wait"]
+        lines += [f"  {count:>14,}  {name}" for count, name in rows[:MAX_TABLES]]
+        lines += [f"  and {len(rows) - MAX_TABLES} more (-o json)"] if len(rows) > MAX_TABLES else []
+    return [*lines, "", f"Restore it: tiphys submit restore -p cluster=... -p backup={backup.name} --wait"]
 
 
 def _describe_verification(backup: Backup, at: datetime) -> str:

@@ -19,33 +19,33 @@ from rich.tree import Tree
 
 from steps.kube.client import Object
 from steps.kube.failures import NOTIFY
+from steps.kube.workflows import OVER
 from steps.polling import poll
 from tiphys.runs.api import Cluster
 from tiphys.runs.errors import NotFound, ToolError, Unreachable
 from tiphys.runs.log_lines import PROGRESS, StepMessage
 from tiphys.runs.nodes import (
-    ENDED,
     Row,
     cause_of,
     format_duration,
-    in_words,
     outputs_of,
     parse_time,
     phase_of,
+    readable_message,
     rows,
     seconds_of,
     waits_for,
 )
 from tiphys.runs.step_messages import StepMessages
 
-LOOK_SECONDS = 0.4
+POLL_SECONDS = 0.4
 FAILED = ("Failed", "Error")
-DONE = (*ENDED, "Skipped", "Omitted")
+DONE = (*OVER, "Skipped", "Omitted")
 OUTAGE_SECONDS = 60.0
 """How long to keep following a run while the API server is unreachable."""
-WORDS_LINES = 4
+MAX_MESSAGE_LINES = 4
 """Maximum number of lines for a step's message on a terminal."""
-WORDS_CHARACTERS = 400
+MAX_MESSAGE_CHARACTERS = 400
 """Maximum length of a step's message in line-by-line output."""
 PROGRESS_SECONDS = 60.0
 """Minimum interval between two progress lines for a step."""
@@ -85,13 +85,13 @@ def follow(cluster: Cluster, name: str, *, timeout: float | None, appear: float 
     step_messages = StepMessages(cluster)
     display: Display = LiveTree() if sys.stderr.isatty() else ChangeLines()
     try:
-        for elapsed in poll(seconds, interval=LOOK_SECONDS):
+        for elapsed in poll(seconds, interval=POLL_SECONDS):
             try:
                 workflow = cluster.workflow(name)
                 last_response = elapsed
                 step_messages.poll(workflow)
                 display.show(workflow, step_messages)
-                if phase_of(workflow) in ENDED:
+                if phase_of(workflow) in OVER:
                     return workflow
             except NotFound:
                 if workflow is not None:
@@ -133,7 +133,7 @@ def _headline(workflow: Object, steps: list[Row]) -> str:
             # Omit the step's name if it equals the run's name, as it does in a single-step run.
             return "; ".join(f"{'' if row.name == name else f'{row.name}: '}{row.message}" for row in failed)
         return cause_of(workflow)
-    return in_words(workflow, str((workflow.get("status") or {}).get("message") or ""))
+    return readable_message(workflow, str((workflow.get("status") or {}).get("message") or ""))
 
 
 class LiveTree:
@@ -147,8 +147,8 @@ class LiveTree:
     def show(self, workflow: Object, step_messages: StepMessages) -> None:
         # Leave room for the ^C that Ctrl-C prints. Otherwise the line wraps and is never erased.
         width = self._console.width - len("^C") - 1
-        lines = {key: message.text for key, message in step_messages.going.items()}
-        self._live.update(Constrain(tree(workflow, lines, width, step_messages.why), width))
+        lines = {key: message.text for key, message in step_messages.latest.items()}
+        self._live.update(Constrain(tree(workflow, lines, width, step_messages.errors), width))
 
     def close(self) -> None:
         self._live.stop()
@@ -171,7 +171,7 @@ def tree(
             branches.append(branch)
         if row.id in lines:
             wrapped = wrap(
-                lines[row.id], max(line_width - 4 * len(branches), 20), max_lines=WORDS_LINES, placeholder=" ..."
+                lines[row.id], max(line_width - 4 * len(branches), 20), max_lines=MAX_MESSAGE_LINES, placeholder=" ..."
             )
             branch.add(Text("\n".join(wrapped), style="dim"))
     return root
@@ -201,7 +201,7 @@ class ChangeLines:
     def show(self, workflow: Object, step_messages: StepMessages) -> None:
         """Print the changes since the last call, each with the time at which it happened."""
         name = workflow["metadata"]["name"]
-        all_steps = _rows_with_messages(workflow, step_messages.why)
+        all_steps = _rows_with_messages(workflow, step_messages.errors)
         status = workflow.get("status") or {}
         at = parse_time(status.get("finishedAt")) or parse_time(status.get("startedAt"))
         failed_steps = [row.name for row in _failed_steps(all_steps) if row.message and row.name != name]
@@ -216,10 +216,10 @@ class ChangeLines:
         depths = {row.id: -row.depth if row.phase in DONE else row.depth for row in all_steps}
         steps = [row for row in all_steps if row.name != name]
         steps.sort(key=lambda row: (row.at or datetime.now(UTC), depths[row.id]))
-        for row in [*steps, run_row] if run_row.phase in ENDED else [run_row, *steps]:
+        for row in [*steps, run_row] if run_row.phase in OVER else [run_row, *steps]:
             self._print_change(row)
         for row in all_steps:
-            if message := step_messages.going.get(row.id):
+            if message := step_messages.latest.get(row.id):
                 self._print_message(row, message)
 
     def close(self) -> None:
@@ -235,7 +235,7 @@ class ChangeLines:
                 return
             self._progress[row.id] = now
         self._printed[row.id] = message.text
-        text = shorten(message.text, WORDS_CHARACTERS, placeholder=" ...")
+        text = shorten(message.text, MAX_MESSAGE_CHARACTERS, placeholder=" ...")
         print(f"{datetime.now():%H:%M:%S} {row.name}: {text}", file=sys.stderr, flush=True)
 
     def _print_change(self, row: Row) -> None:
@@ -250,7 +250,7 @@ class ChangeLines:
         # Argo records only when a step starts and ends. Use the current time for any other state change.
         at = row.at if row.at and (row.phase in DONE or row.id not in self._states) else datetime.now(UTC)
         self._states[row.id] = state
-        after = f" after {format_duration(row.seconds)}" if row.seconds and row.phase in ENDED else ""
+        after = f" after {format_duration(row.seconds)}" if row.seconds and row.phase in OVER else ""
         tail = f": {row.message}" if row.message else ""
         print(f"{at.astimezone():%H:%M:%S} {row.name} {row.phase}{after}{tail}", file=sys.stderr, flush=True)
 

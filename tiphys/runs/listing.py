@@ -9,8 +9,9 @@ from datetime import UTC, datetime
 from typing import Any
 
 from steps.kube.client import Object
+from steps.kube.workflows import OVER
 from tiphys.runs.api import is_internal
-from tiphys.runs.nodes import ENDED, cause_of, format_duration, outputs_of, parse_time, phase_of, seconds_of, waits_for
+from tiphys.runs.nodes import cause_of, format_duration, outputs_of, parse_time, phase_of, seconds_of, waits_for
 from tiphys.runs.rules import describe_values, rules_by_parameter
 
 ABOUT, LINE = "tiphys.dev/about", "workflows.argoproj.io/description"
@@ -105,7 +106,7 @@ def run_rows(workflows: Sequence[Object], limit: int, now: datetime | None = Non
                 "template": _template_of(run),
                 "phase": "Suspended" if action else phase_of(run),
                 "age": format_duration((now - created).total_seconds()) if created else "",
-                "took": format_duration(seconds_of(run, now)) if phase_of(run) in ENDED else "",
+                "took": format_duration(seconds_of(run, now)) if phase_of(run) in OVER else "",
                 "verdict": outputs_of(run).get("verdict", ""),
                 "note": action or textwrap.shorten(cause_of(run), NOTE_CHARACTERS, placeholder=" ..."),
             }

@@ -30,14 +30,14 @@ _OUTDATED_IMAGE = (
     "installed from. If you mirror the image or override its tag, update the mirror or the tag."
 )
 
-WAITS, PROGRESS = "waits", "progress"
+WAITING, PROGRESS = "waits", "progress"
 
 
 class StepMessage(NamedTuple):
     """A step's latest log message.
 
     Attributes:
-        kind: `WAITS` for a wait reason, `PROGRESS` for a progress report, or "" for any other message.
+        kind: `WAITING` for a wait reason, `PROGRESS` for a progress report, or "" for any other message.
     """
 
     kind: str
@@ -61,13 +61,13 @@ def newest(lines: Iterable[str]) -> StepMessage | None:
         return None
     fields = _fields(step_lines[-1])
     if missing := fields.get("missing") or fields.get("lacking"):
-        return StepMessage(WAITS, f"waiting: {missing}")
+        return StepMessage(WAITING, f"waiting: {missing}")
     if fields.get("event") in _BLOCKED:
-        return StepMessage(WAITS, f"pod {fields.get('pod')}: {fields.get('why')}")
+        return StepMessage(WAITING, f"pod {fields.get('pod')}: {fields.get('why')}")
     if fields.get("event") == "drill-running":
-        return StepMessage(WAITS, f"{fields.get('run')}: {fields.get('at')}")
+        return StepMessage(WAITING, f"{fields.get('run')}: {fields.get('at')}")
     if fields.get("event") in _RETRIES:
-        return StepMessage(WAITS, f"retrying: {fields.get('reason')}")
+        return StepMessage(WAITING, f"retrying: {fields.get('reason')}")
     if fields.get("event") in _PROGRESS:
         return StepMessage(PROGRESS, progress(fields))
     return StepMessage("", readable(step_lines[-1]))

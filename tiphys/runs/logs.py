@@ -7,13 +7,14 @@ import threading
 from collections.abc import Callable
 
 from steps.kube.client import Object
+from steps.kube.workflows import OVER
 from steps.polling import poll
 from tiphys.runs.api import Cluster
 from tiphys.runs.errors import NotFound, ToolError
 from tiphys.runs.log_lines import without_executor
-from tiphys.runs.nodes import ENDED, nodes_of, phase_of, pod_name, positions, step_name
+from tiphys.runs.nodes import nodes_of, phase_of, pod_name, positions, step_name
 
-LOOK_SECONDS = 0.5
+POLL_SECONDS = 0.5
 GONE_SECONDS = 10.0
 """Seconds to wait for a missing pod. A workflow node can appear shortly before its pod is created."""
 
@@ -35,7 +36,7 @@ def steps_with_pods(workflow: Object, only: str | None) -> list[tuple[str, str, 
     if only is not None:
         names = sorted({name for name, _ in steps})
         steps = [(name, node) for name, node in steps if only in (name, name.partition("(")[0])]
-        if not steps and phase_of(workflow) in ENDED:
+        if not steps and phase_of(workflow) in OVER:
             raise ToolError(f"no step {only} in this run; it has: {', '.join(names) or 'none'}")
     return [(name, pod_name(workflow, node), node.get("phase") != "Pending") for name, node in steps]
 
@@ -55,7 +56,7 @@ def follow_logs(cluster: Cluster, name: str, only: str | None, write: Write) -> 
         with lock:
             write(step, line)
 
-    for _ in poll(math.inf, interval=LOOK_SECONDS):
+    for _ in poll(math.inf, interval=POLL_SECONDS):
         workflow = cluster.workflow(name)
         for step, pod, started in steps_with_pods(workflow, only):
             if started and pod not in streams:
@@ -63,7 +64,7 @@ def follow_logs(cluster: Cluster, name: str, only: str | None, write: Write) -> 
                 thread = threading.Thread(target=_stream, args=arguments, kwargs={"follow": True}, daemon=True)
                 streams[pod] = thread
                 thread.start()
-        if phase_of(workflow) in ENDED:
+        if phase_of(workflow) in OVER:
             break
     for thread in streams.values():
         thread.join(timeout=GONE_SECONDS)
@@ -71,7 +72,7 @@ def follow_logs(cluster: Cluster, name: str, only: str | None, write: Write) -> 
 
 def _stream(cluster: Cluster, step: str, pod: str, write: Write, *, follow: bool) -> None:
     written = 0
-    for _ in poll(GONE_SECONDS if follow else 0, interval=LOOK_SECONDS):
+    for _ in poll(GONE_SECONDS if follow else 0, interval=POLL_SECONDS):
         try:
             for number, line in enumerate(without_executor(cluster.pod_log(pod, follow=follow))):
                 if number >= written:

@@ -9,10 +9,9 @@ from datetime import UTC, datetime
 from steps.kube import workflows
 from steps.kube.client import Object
 from steps.kube.failures import OUT_OF_MEMORY, describe, failure_of, failures_of, is_generic
-from steps.kube.workflows import FAILED, nodes_of, outputs_of, supplied_parameters, suspended_nodes
-from steps.kube.workflows import OVER as ENDED
+from steps.kube.workflows import FAILED, OVER, nodes_of, outputs_of, supplied_parameters, suspended_nodes
 
-__all__ = ["ENDED", "nodes_of", "outputs_of", "supplied_parameters", "suspended_nodes"]
+__all__ = ["nodes_of", "outputs_of", "supplied_parameters", "suspended_nodes"]
 
 _CHILD_FAILED = re.compile(r"child '(.+)' failed")
 
@@ -121,7 +120,7 @@ def _row(workflow: Object, nodes: dict[str, Object], node: Object, depth: int, n
         depth=depth,
         name=step_name(workflow, node),
         phase=phase,
-        message=in_words(workflow, message),
+        message=readable_message(workflow, message),
         seconds=((end or now) - start).total_seconds() if start else None,
         pod=pod_name(workflow, last),
         tries=tries,
@@ -136,12 +135,12 @@ def cause_of(workflow: Object) -> str:
     if phase_of(workflow) in FAILED:
         template = ((workflow.get("spec") or {}).get("workflowTemplateRef") or {}).get("name") or ""
         message = str(workflow["status"].get("message") or "")
-        return describe(failures_of(nodes), template.removesuffix("-once")) or in_words(workflow, message)
+        return describe(failures_of(nodes), template.removesuffix("-once")) or readable_message(workflow, message)
     waiting = [str(node.get("message") or "") for node in nodes if node.get("phase") == "Pending"]
     return next((text for text in waiting if text not in ("", "PodInitializing", "ContainerCreating")), "")
 
 
-def in_words(workflow: Object, message: str) -> str:
+def readable_message(workflow: Object, message: str) -> str:
     """Rewrite Argo's messages about skipped steps and failed children in readable form."""
     if message.startswith("when '") and message.endswith("evaluated false"):
         return "not needed"
@@ -174,7 +173,7 @@ def positions(nodes: dict[str, Object]) -> dict[str, int]:
 def waits_for(workflow: Object) -> str:
     """Return a message with the command that resumes a suspended run, or "" if the run is not suspended."""
     nodes = suspended_nodes(workflow)
-    if phase_of(workflow) in ENDED or not nodes and not (workflow.get("spec") or {}).get("suspend"):
+    if phase_of(workflow) in OVER or not nodes and not (workflow.get("spec") or {}).get("suspend"):
         return ""
     inputs = {name: allowed for node in nodes.values() for name, allowed in supplied_parameters(node).items()}
     arguments = "".join(f" -p {name}={'|'.join(allowed) or '...'}" for name, allowed in inputs.items())

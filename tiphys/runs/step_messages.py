@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from dataclasses import dataclass, field
 
 from urllib3.exceptions import HTTPError
 
@@ -24,20 +25,20 @@ UNINFORMATIVE = ("", "PodInitializing")
 """Argo's generic messages for a starting pod. Argo keeps showing them even if the first container cannot start."""
 
 
+@dataclass(eq=False)
 class StepMessages:
     """The latest messages of a run's steps, by node ID.
 
     Attributes:
-        going: The latest log message of each running step.
-        why: The error message of each step that has failed or whose pod cannot start.
+        latest: The latest log message of each running step.
+        errors: The error message of each step that has failed or whose pod cannot start.
     """
 
-    def __init__(self, cluster: Cluster):
-        self.going: dict[str, StepMessage] = {}
-        self.why: dict[str, str] = {}
-        self._cluster = cluster
-        self._ended: set[str] = set()
-        self._last_read: dict[str, float] = {}
+    cluster: Cluster
+    latest: dict[str, StepMessage] = field(default_factory=dict)
+    errors: dict[str, str] = field(default_factory=dict)
+    _ended: set[str] = field(default_factory=set, init=False)
+    _last_read: dict[str, float] = field(default_factory=dict, init=False)
 
     def poll(self, workflow: Object) -> None:
         """Update the messages from the pods that may have changed.
@@ -47,17 +48,17 @@ class StepMessages:
         """
         pods = {row.id: row for row in rows(workflow) if row.pod}
         running = {key for key, row in pods.items() if row.phase == "Running"}
-        self.going = {key: message for key, message in self.going.items() if key in running}
+        self.latest = {key: message for key, message in self.latest.items() if key in running}
         for key, row in pods.items():
             if row.phase in ("Failed", "Error") and key not in self._ended:
                 self._ended.add(key)
-                self.why[key] = "" if row.is_external else error_in(self._log(row, LAST_LINES))
+                self.errors[key] = "" if row.is_external else error_in(self._log(row, LAST_LINES))
             elif row.phase == "Running" and self._is_due(key):
-                self.why.pop(key, None)
+                self.errors.pop(key, None)
                 if message := newest(self._log(row, 5)):
-                    self.going[key] = message
+                    self.latest[key] = message
             elif row.phase == "Pending" and row.message in UNINFORMATIVE and self._is_due(key):
-                self.why[key] = self._start_problem(row)
+                self.errors[key] = self._start_problem(row)
 
     def _is_due(self, key: str) -> bool:
         now = time.monotonic()
@@ -69,7 +70,7 @@ class StepMessages:
     def _log(self, row: Row, last: int) -> list[str]:
         """Return the last lines of a step's log, or an empty list if its pod is starting or was deleted."""
         try:
-            return list(self._cluster.pod_log(row.pod, tail=last))
+            return list(self.cluster.pod_log(row.pod, tail=last))
         except Unreachable:
             raise
         except (ToolError, HTTPError, OSError):
@@ -78,7 +79,7 @@ class StepMessages:
     def _start_problem(self, row: Row) -> str:
         try:
             return backoff_reason(
-                self._cluster.call("GET", f"/api/v1/namespaces/{self._cluster.namespace}/pods/{row.pod}")
+                self.cluster.call("GET", f"/api/v1/namespaces/{self.cluster.namespace}/pods/{row.pod}")
             )
         except Unreachable:
             raise

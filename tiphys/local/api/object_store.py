@@ -35,7 +35,7 @@ It is short because the kubelet retries a failed download.
 
 _RETRY_INTERVAL = 0.5
 
-Tell = Callable[[str], None]
+Report = Callable[[str], None]
 """Callback that is called once, with a status message, if a transfer has to wait for S3."""
 
 
@@ -120,7 +120,7 @@ def log_only(sentence: str) -> None:
     """
 
 
-async def _with_retries(subject: str, operation: Callable[[], None], timeout: float, report: Tell) -> None:
+async def _with_retries(subject: str, operation: Callable[[], None], timeout: float, report: Report) -> None:
     """Run `operation` in a thread, retrying while S3 is unavailable.
 
     Raises:
@@ -156,7 +156,7 @@ async def upload(
     bucket: str,
     key: str,
     timeout: float = UPLOAD_TIMEOUT,
-    report: Tell = log_only,
+    report: Report = log_only,
 ) -> None:
     """Upload `file` to `key`. If `bucket` is empty, use the store's default bucket.
 
@@ -202,7 +202,7 @@ async def fetch(home: Path, item: Mapping[str, Any], target: Path) -> None:
 
 
 async def read_store(
-    kube: Any, namespace: str, timeout: float = UPLOAD_TIMEOUT, report: Tell = log_only
+    kube: Any, namespace: str, timeout: float = UPLOAD_TIMEOUT, report: Report = log_only
 ) -> ArtifactStore:
     """Read the S3 endpoint and credentials from their Secret, waiting for the Secret to be created if necessary.
 

@@ -18,7 +18,7 @@ from tiphys.local.api.access import Access, access
 from tiphys.local.api.timestamps import now
 from tiphys.local.innodbcluster.names import COMPONENT
 
-PATIENCE_SECONDS = 60.0
+RETRY_SECONDS = 60.0
 """Time limit for retrying API calls while the API server is restarting."""
 
 
@@ -80,7 +80,7 @@ class PodsKube(Kube):
     """A Kubernetes client for programs inside a pod. It retries while the API server is unreachable."""
 
     def _answer(self, *request: Any, **fields: Any) -> bytes:
-        for _ in poll(PATIENCE_SECONDS, interval=0.2):
+        for _ in poll(RETRY_SECONDS, interval=0.2):
             try:
                 return super()._answer(*request, **fields)
             except Unreachable as error:

@@ -52,7 +52,7 @@ def revision(owner: Object) -> str:
     return f"{owner['metadata']['name']}-{template_hash(owner['spec']['template'])}"
 
 
-def wanted_ordinals(owner: Object) -> range:
+def desired_ordinals(owner: Object) -> range:
     start = int((owner["spec"].get("ordinals") or {}).get("start") or 0)
     return range(start, start + replicas(owner))
 
@@ -76,7 +76,7 @@ def plan(owner: Object, pods: Sequence[Object], claims: set[str], deleted_claims
     name = owner["metadata"]["name"]
     by_ordinal = {number: pod for pod in pods if (number := ordinal_of(name, pod)) is not None}
     is_ordered = owner["spec"].get("podManagementPolicy", "OrderedReady") == "OrderedReady"
-    ordinals = wanted_ordinals(owner)
+    ordinals = desired_ordinals(owner)
     for ordinal in ordinals:
         pod = by_ordinal.get(ordinal)
         needed = [claim_name(template, owner, ordinal) for template in owner["spec"].get("volumeClaimTemplates") or []]

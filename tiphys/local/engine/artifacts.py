@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from steps.kube.client import Object
-from tiphys.local.api.object_store import ArtifactError, Tell, log_only, read_store, upload
+from tiphys.local.api.object_store import ArtifactError, Report, log_only, read_store, upload
 from tiphys.local.engine.model import OUTPUTS, PodOutputs
 from tiphys.local.process.settings import POD_VOLUMES
 
@@ -56,7 +56,7 @@ def read_parameters(root: Path, declared: Object, succeeded: bool) -> tuple[dict
     return values, problem
 
 
-async def collect(kube: Any, pod: Object, folder: Path, report: Tell = log_only) -> PodOutputs:
+async def collect(kube: Any, pod: Object, folder: Path, report: Report = log_only) -> PodOutputs:
     """Read a finished pod's output parameters and upload its artifacts.
 
     Args:
@@ -86,7 +86,7 @@ async def collect(kube: Any, pod: Object, folder: Path, report: Tell = log_only)
     return PodOutputs(values, tuple(stored), problem, reason)
 
 
-async def _store(kube: Any, namespace: str, root: Path, artifact: Object, report: Tell) -> bool:
+async def _store(kube: Any, namespace: str, root: Path, artifact: Object, report: Report) -> bool:
     """Upload one artifact. Return False if its file does not exist."""
     file = inside(root, artifact["path"])
     if file.is_dir():

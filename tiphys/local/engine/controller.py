@@ -92,7 +92,7 @@ class Engine:
 
     def _restore_locks(self, workflow: Object) -> None:
         """Add the locks recorded in a workflow's status to the lock table."""
-        spec, waits = (workflow.get("spec") or {}), defaultdict[str, list[str]](list)
+        spec, waiting_for = (workflow.get("spec") or {}), defaultdict[str, list[str]](list)
         for kind, lock_state in ((workflow.get("status") or {}).get("synchronization") or {}).items():
             for state in ("holding", "waiting"):
                 for entry in lock_state.get(state) or []:
@@ -100,8 +100,8 @@ class Engine:
                         if state == "holding":
                             self.locks.hold(holder, entry[kind])
                         else:
-                            waits[holder].append(entry[kind])
-        for holder, keys in waits.items():
+                            waiting_for[holder].append(entry[kind])
+        for holder, keys in waiting_for.items():
             priority = any_int(spec.get("priority", 0), "spec.priority")
             self.locks.wait(holder, tuple(keys), priority, workflow["metadata"]["creationTimestamp"])
 
@@ -235,7 +235,7 @@ class Engine:
         if not await self.pods.clear(key, successor_uid):
             return False
         prefix = "/".join(key)
-        for holder in self.locks.everybody():
+        for holder in self.locks.holders_and_waiters():
             if holder == prefix or holder.startswith(f"{prefix}/"):
                 self.locks.release(holder)
         self._uid.pop(key, None)

@@ -118,7 +118,7 @@ class Locks:
         except SpecError:
             return 0
 
-    def everybody(self) -> set[str]:
+    def holders_and_waiters(self) -> set[str]:
         """Return the names of all workflows and nodes that hold a lock or are waiting for one."""
         return {holder for holders in self.holders.values() for holder in holders} | set(self.waiters)
 

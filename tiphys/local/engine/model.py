@@ -129,12 +129,12 @@ class PodView:
 
     Attributes:
         collected: The pod's outputs, or None until they have been collected.
-        waits: Message that explains why output collection is blocked, or an empty string if it is not blocked.
+        blocked_reason: Message that explains why output collection is blocked, or an empty string if it is not blocked.
     """
 
     pod: Object
     collected: PodOutputs | None = None
-    waits: str = ""
+    blocked_reason: str = ""
 
     @property
     def phase(self) -> str:

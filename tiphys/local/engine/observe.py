@@ -68,8 +68,8 @@ def _update_from_pod(run: Run, node: Object, view: PodView) -> None:
         node["hostNodeName"] = host
     if view.finished:
         if view.collected is None:
-            if view.waits:
-                run.mark(node, node["phase"], view.waits)
+            if view.blocked_reason:
+                run.mark(node, node["phase"], view.blocked_reason)
             return
         _store_outputs(run, node, view)
         phase, message = end_of(view)

@@ -37,7 +37,7 @@ class PodManager:
         self._pods_of: dict[Key, dict[str, Object]] = {}
         self._collected: dict[str, PodOutputs] = {}
         self._collecting: dict[str, asyncio.Task[None]] = {}
-        self._waits: dict[str, str] = {}
+        self._blocked_reasons: dict[str, str] = {}
         self._refused: dict[Key, dict[str, PodView]] = {}
         self.informer.on_change(self._changed_pod)
 
@@ -73,14 +73,14 @@ class PodManager:
                 view.collected = self._collected[meta["uid"]]
             elif meta["uid"] not in self._collecting:
                 self._collecting[meta["uid"]] = asyncio.create_task(self._collect(key, pod))
-            view.waits = self._waits.get(meta["uid"], "")
+            view.blocked_reason = self._blocked_reasons.get(meta["uid"], "")
         return views
 
     async def _collect(self, key: Key, pod: Object) -> None:
         uid = pod["metadata"]["uid"]
 
         def report_wait(message: str) -> None:
-            self._waits[uid] = message
+            self._blocked_reasons[uid] = message
             self._changed(key)
 
         try:
@@ -90,7 +90,7 @@ class PodManager:
             self._collected[uid] = PodOutputs(problem=f"the outputs could not be collected: {error}")
         finally:
             del self._collecting[uid]
-            self._waits.pop(uid, None)
+            self._blocked_reasons.pop(uid, None)
             self._changed(key)
 
     async def create(self, key: Key, pod: Object) -> None:

@@ -70,7 +70,7 @@ class Calendar:
         raise CalendarError("exclusionDates: all events in the next five years are excluded")
 
     @property
-    def moments(self) -> str:
+    def schedule_id(self) -> str:
         """A string that identifies the schedule and is used to detect changes to it.
 
         Events that were missed before a schedule change are not emitted.

@@ -100,7 +100,7 @@ class CalendarSource:
         if calendar.config_map and (published := await self._read_last_event_time(source)):
             times.append(published)
         # If the schedule has changed since the last recorded event, start from now and do not emit missed events.
-        changed, now = recorded is not None and recorded.moments != calendar.moments, datetime.now(UTC)
+        changed, now = recorded is not None and recorded.schedule_id != calendar.schedule_id, datetime.now(UTC)
         last = max([*times, now]) if changed else calendar.begin(now, max(times, default=None))
         if recorded is None or changed:
             await self._accept(source, last, [])
@@ -126,7 +126,7 @@ class CalendarSource:
 
     async def _accept(self, source: CalendarEndpoint, event_time: datetime, workflows: list[PendingWorkflow]) -> None:
         calendar_event = CalendarEvent(
-            source.source["metadata"]["uid"], source.event, event_time.timestamp(), source.calendar.moments
+            source.source["metadata"]["uid"], source.event, event_time.timestamp(), source.calendar.schedule_id
         )
         async with self._writing[calendar_event.source, calendar_event.event]:
             while True:

@@ -23,7 +23,7 @@ log = logging.getLogger(__name__)
 
 BODY_SECONDS = 10.0
 """Timeout for receiving a request body."""
-LOOK_SECONDS = 1.0
+POLL_SECONDS = 1.0
 """Timeout for asking the API server whether a triggered Workflow's name is already in use."""
 
 
@@ -221,7 +221,7 @@ class Gateway:
     async def _existing(self, namespace: str, name: str) -> dict[str, Any] | None:
         """Return the Workflow with this name, or None if it does not exist or the API server is unavailable."""
         try:
-            async with asyncio.timeout(LOOK_SECONDS):
+            async with asyncio.timeout(POLL_SECONDS):
                 return await self._kube.get("workflows", name, namespace)
         except NotFound:
             return None

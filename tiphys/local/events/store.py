@@ -81,13 +81,13 @@ class CalendarEvent:
         source: UID of the EventSource.
         event: Name of the calendar within the EventSource.
         time: Scheduled time in seconds since the epoch.
-        moments: Identifier of the schedule that was in effect at the time of the event. See `Calendar.moments`.
+        schedule_id: Identifier of the schedule that was in effect at the time of the event. See `Calendar.schedule_id`.
     """
 
     source: str
     event: str
     time: float
-    moments: str = ""
+    schedule_id: str = ""
 
 
 class PendingWorkflow(NamedTuple):
@@ -236,7 +236,7 @@ class Store:
                 "INSERT INTO calendars (source, event, moments, last) VALUES (?, ?, ?, ?) ON CONFLICT (source, event) "
                 "DO UPDATE SET last = max(last, excluded.last), moments = excluded.moments",
                 [
-                    (event.source, event.event, event.moments, event.time)
+                    (event.source, event.event, event.schedule_id, event.time)
                     for event in (request.calendar_event for request in batch)
                     if event
                 ],

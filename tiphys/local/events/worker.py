@@ -39,12 +39,12 @@ class Failure:
 
     Attributes:
         reason: Error message from the API server.
-        lasts: Whether the server rejected the request. If so, a retry is unlikely to succeed.
+        is_permanent: Whether the server rejected the request. If so, a retry is unlikely to succeed.
         is_taken: Whether a different Workflow already has the name. If so, a retry cannot succeed.
     """
 
     reason: str
-    lasts: bool
+    is_permanent: bool
     is_taken: bool = False
 
 
@@ -136,7 +136,7 @@ class Worker:
             if failure is None or (failure.is_taken and pauses is None):
                 return failure
             wait = pause
-            if failure.lasts and pauses is not None:
+            if failure.is_permanent and pauses is not None:
                 try:
                     wait = next(pauses)
                 except StopIteration:

@@ -18,7 +18,7 @@ from tiphys.local.operator.context import ClusterContext, SharedContext
 from tiphys.local.operator.decide import awaits_expulsion
 from tiphys.local.operator.diagnose import diagnose, has_many_primaries
 from tiphys.local.operator.group_recovery import GroupRecovery
-from tiphys.local.operator.member import Member, from_pod, going_since
+from tiphys.local.operator.member import Member, from_pod, seconds_since_deletion
 from tiphys.local.operator.member_actions import MemberActions
 from tiphys.local.operator.metadata_updates import MetadataUpdates
 from tiphys.local.operator.new_pods import NewPodChecks
@@ -52,7 +52,7 @@ class ClusterController:
         self._context = ClusterContext(shared, (namespace, name))
         self.wake = self._context.wake
         self._prober = Prober(shared.threads)
-        self._new_pods = NewPodChecks(shared.pace.look_seconds)
+        self._new_pods = NewPodChecks(shared.pace.check_seconds)
         self._members = MemberActions(self._context)
         self._recovery = GroupRecovery(self._context)
         self._metadata = MetadataUpdates(self._context)
@@ -158,7 +158,7 @@ class ClusterController:
         self._ensured = (key, time.monotonic())
 
     async def _read_members(self, pods: list[Object]) -> list[Member]:
-        unprobed = [from_pod(pod, None, going_since(pod)) for pod in pods]
+        unprobed = [from_pod(pod, None, seconds_since_deletion(pod)) for pod in pods]
         # Query only the servers that the sidecar has configured, because the sidecar creates the operator's account.
         addresses = {m.uid: m.address for m in unprobed if m.address and m.running and m.configured}
         if not addresses:

@@ -31,7 +31,7 @@ CLONE_BYTES = 256 * 1024 * 1024
 
 SINGLE, CHECKS = "group_replication_single_primary_mode", "group_replication_enforce_update_everywhere_checks"
 MODE = f"SELECT @@GLOBAL.{SINGLE}, @@GLOBAL.{CHECKS}"
-NOBODY_FORCED = "SET GLOBAL group_replication_force_members=''"
+CLEAR_FORCED_MEMBERS = "SET GLOBAL group_replication_force_members=''"
 """Statement that clears group_replication_force_members. Group Replication cannot start while it is set."""
 
 _NEVER = 9223372036854775807
@@ -44,7 +44,7 @@ class GroupError(Exception):
 def _prepare(session: Session, admin: Account, recovery: Account, group_seeds: str) -> None:
     """Prepare a server for START GROUP_REPLICATION, and reset any variables left over from an earlier attempt."""
     # A killed operator may have left `bootstrap_group` ON. Turn it off, or the next join would start a second group.
-    session.run("SET GLOBAL group_replication_bootstrap_group=OFF", NOBODY_FORCED)
+    session.run("SET GLOBAL group_replication_bootstrap_group=OFF", CLEAR_FORCED_MEMBERS)
     # Store the recovery account's credentials, so that the member can rejoin automatically after being expelled.
     session.rows(
         "CHANGE REPLICATION SOURCE TO SOURCE_USER=%s, SOURCE_PASSWORD=%s FOR CHANNEL 'group_replication_recovery'",

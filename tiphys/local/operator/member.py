@@ -119,7 +119,7 @@ def condition(pod: Mapping[str, Any], kind: str) -> bool:
     return objects.condition(pod, kind).get("status") == "True"
 
 
-def going_since(pod: Mapping[str, Any]) -> float | None:
+def seconds_since_deletion(pod: Mapping[str, Any]) -> float | None:
     """Return the seconds since a pod's deletion was requested, or None if it is not being deleted.
 
     A pod's deletionTimestamp is the time of the request plus the grace period.

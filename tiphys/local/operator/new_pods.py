@@ -12,11 +12,11 @@ from collections.abc import Callable
 class NewPodChecks:
     """Tracks when each new pod of a cluster was last checked for readiness to join the group.
 
-    A pod is due for a check every `look_seconds`. `now` is a monotonic clock that returns seconds.
+    A pod is due for a check every `check_seconds`. `now` is a monotonic clock that returns seconds.
     """
 
-    def __init__(self, look_seconds: float, now: Callable[[], float] = time.monotonic):
-        self._look_seconds, self._now = look_seconds, now
+    def __init__(self, check_seconds: float, now: Callable[[], float] = time.monotonic):
+        self._check_seconds, self._now = check_seconds, now
         self._last_checks: dict[str, float] = {}
 
     def is_due(self, uid: str) -> bool:
@@ -25,7 +25,7 @@ class NewPodChecks:
         Call this on every reconcile.
         """
         now = self._now()
-        if uid in self._last_checks and now - self._last_checks[uid] < self._look_seconds:
+        if uid in self._last_checks and now - self._last_checks[uid] < self._check_seconds:
             return False
         self._last_checks[uid] = now
         return True

@@ -15,7 +15,7 @@ from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.sql import Session, SqlError
 from tiphys.local.operator.decide import seeds
 from tiphys.local.operator.diagnose import Diagnosis
-from tiphys.local.operator.group import NOBODY_FORCED, START_SECONDS, GroupError
+from tiphys.local.operator.group import CLEAR_FORCED_MEMBERS, START_SECONDS, GroupError
 from tiphys.local.operator.member import IN_GROUP, Member
 
 CLEAR_SECONDS = 30.0
@@ -75,7 +75,7 @@ def _clear_forced_members(address: str, admin: Account) -> None:
     for _ in poll(CLEAR_SECONDS, interval=0.5):
         try:
             with Session(admin.user, admin.password, address=address) as session:
-                session.run(NOBODY_FORCED)
+                session.run(CLEAR_FORCED_MEMBERS)
                 return
         except SqlError as error:
             last_error = error

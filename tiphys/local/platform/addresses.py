@@ -91,7 +91,7 @@ def is_ours(settings: Settings, host: str, port: int) -> bool:
     return pid is not None and platform_of(pid) == settings.home
 
 
-def wanted_addresses(settings: Settings) -> dict[str, tuple[str, int]]:
+def required_addresses(settings: Settings) -> dict[str, tuple[str, int]]:
     """Return the platform's fixed listen addresses, keyed by a description of their purpose."""
     return {
         "the API server": (settings.api_host, settings.api_port),
@@ -103,7 +103,7 @@ def wanted_addresses(settings: Settings) -> dict[str, tuple[str, int]]:
 def address_conflicts(settings: Settings) -> list[str]:
     """Return an error message for each platform address that cannot be bound."""
     problems = []
-    for purpose, (host, port) in wanted_addresses(settings).items():
+    for purpose, (host, port) in required_addresses(settings).items():
         with socket.socket() as test_socket:
             test_socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:

@@ -26,7 +26,7 @@ APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 FIRST = ("Namespace", "CustomResourceDefinition", "ServiceAccount", "Secret", "ConfigMap", "Role", "ClusterRole")
 LAST = ("CronWorkflow", "EventSource", "Sensor")
 """Kinds that start workflows. They are applied last, after the objects that they refer to."""
-OWNED_BY_PEOPLE = ("ConfigMap", "Secret")
+USER_EDITABLE = ("ConfigMap", "Secret")
 """Kinds with data that users may edit at run time. An example is the ConfigMap that can disable drills.
 
 Applying the manifests overwrites a value only if the manifests have changed that value since they were last applied. A
@@ -136,9 +136,9 @@ async def _apply(kube: Kube, obj: dict[str, Any], summary: Applied) -> list[str]
     except AlreadyExists:
         live = await kube.get(kind.plural, meta["name"], namespace)
     last_applied = json.loads(live["metadata"].get("annotations", {}).get(APPLIED) or "{}")
-    current = last_applied if last_applied and obj["kind"] in OWNED_BY_PEOPLE else live
+    current = last_applied if last_applied and obj["kind"] in USER_EDITABLE else live
     patch = changes(last_applied, desired, current)
-    if obj["kind"] in OWNED_BY_PEOPLE:
+    if obj["kind"] in USER_EDITABLE:
         _keep_edited_keys(patch, last_applied, live)
     patch.pop("apiVersion", None)
     patch.pop("kind", None)

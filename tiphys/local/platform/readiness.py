@@ -18,7 +18,7 @@ from tiphys.local.platform.record import PartState, Record
 from tiphys.local.process.settings import NAMESPACE, Settings
 from tiphys.local.s3.state import State
 
-GIVE_UP = 4
+MAX_RESTARTS = 4
 """Number of restarts after which a component is reported as failed. The supervisor still keeps restarting it."""
 
 
@@ -49,7 +49,7 @@ async def read_readiness(settings: Settings, kube: Kube) -> dict[str, Readiness]
     for name, state in record.parts.items():
         if state.state != "running":
             shown_state = {"waiting": "starting", "stopping": "stopped"}.get(state.state, state.state)
-            if shown_state == "restarting" and state.restarts >= GIVE_UP:
+            if shown_state == "restarting" and state.restarts >= MAX_RESTARTS:
                 shown_state = "failed"
             parts[name] = Readiness(shown_state, state.message)
         elif name == "s3":

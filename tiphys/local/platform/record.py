@@ -116,8 +116,8 @@ def is_up(home: Path) -> bool:
 
 STAMP = "made-by.json"
 """Name of the marker file that identifies a platform directory."""
-FILE_SYSTEMS_OWN = "lost+found"
-_BEFORE_STAMP = ("run", "platform.json", FILE_SYSTEMS_OWN)
+LOST_AND_FOUND = "lost+found"
+_BEFORE_STAMP = ("run", "platform.json", LOST_AND_FOUND)
 """Files and directories that may exist in a platform directory before its marker file is written.
 
 They are created by a failed `tiphys up` or by the file system itself.

@@ -20,13 +20,13 @@ POD_SECONDS = 15.0
 WORD_SECONDS = 1.0
 """Minimum interval between progress reports while waiting for pod processes to exit."""
 
-Say = Callable[[str, str, str], None]
+Report = Callable[[str, str, str], None]
 """Progress callback. Its arguments are a component name (or ``pods``), ``stopping`` or ``stopped``, and a message."""
 
 
 def end_everything(
     home: Path,
-    report: Say,
+    report: Report,
     spared_pids: Sequence[int] = (),
     parts: Sequence[Part] = PARTS,
     pod_seconds: float = POD_SECONDS,
@@ -46,11 +46,11 @@ def end_everything(
         return [process for process in of_platform(home) if process.pid not in spared_pids]
 
     def of_parts(chosen: Sequence[Part]) -> list[Process]:
-        return [process for process in everything() if any(part.is_run_by(process.words) for part in chosen)]
+        return [process for process in everything() if any(part.is_run_by(process.arguments) for part in chosen)]
 
     def pods() -> list[Process]:
         found = everything()
-        base = [process for process in found if any(part.is_run_by(process.words) for part in foundation)]
+        base = [process for process in found if any(part.is_run_by(process.arguments) for part in foundation)]
         platform_pids = {process.pid for process in with_descendants(base, found)}
         return [process for process in found if process.pid not in platform_pids]
 
@@ -76,7 +76,7 @@ def end_everything(
     return end(everything, 2.0)
 
 
-def _stop_part(part: Part, of_parts: Callable[[Sequence[Part]], list[Process]], report: Say) -> None:
+def _stop_part(part: Part, of_parts: Callable[[Sequence[Part]], list[Process]], report: Report) -> None:
     if not of_parts([part]):
         return
     report(part.name, "stopping", "")

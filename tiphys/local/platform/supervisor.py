@@ -77,7 +77,7 @@ class Supervisor:
 
         def leftovers() -> list[Process]:
             found = of_platform(self.home)
-            return [process for process in found if any(part.is_run_by(process.words) for part in self.parts)]
+            return [process for process in found if any(part.is_run_by(process.arguments) for part in self.parts)]
 
         if found := leftovers():
             log.warning("leftover-parts-found", extra={"processes": [str(process) for process in found]})

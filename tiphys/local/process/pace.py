@@ -11,13 +11,13 @@ class Pace:
 
     Attributes:
         pre_stop_seconds: Delay between the deletion of a server pod and the server's shutdown.
-        look_seconds: Interval between checks of a new server pod until its server can join the group.
+        check_seconds: Interval between checks of a new server pod until its server can join the group.
         register_seconds: Delay before a member that has come ONLINE is added to the cluster metadata.
         deaf_seconds: Time after the primary's server exits during which group changes do not update pod labels.
     """
 
     pre_stop_seconds: int
-    look_seconds: float
+    check_seconds: float
     register_seconds: float
     deaf_seconds: float
 

@@ -61,16 +61,16 @@ class Process:
 
     Attributes:
         ticks: Start time in clock ticks since boot.
-        words: Command-line arguments.
+        arguments: Command-line arguments.
     """
 
     pid: int
     parent: int
     ticks: int
-    words: tuple[str, ...]
+    arguments: tuple[str, ...]
 
     def __str__(self) -> str:
-        command = " ".join(self.words)
+        command = " ".join(self.arguments)
         return f"{self.pid} ({command[:100]}{'...' if len(command) > 100 else ''})"
 
 
