@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Sequence
 
 from steps.reap.dead_letters import LABEL, DeadLetter, matches_run, read
-from tiphys.runs.api import Cluster, path_to
+from tiphys.runs.api import ARGO, Cluster, path_to
 
 
 def dead_letters(cluster: Cluster, namespace: str = "") -> list[DeadLetter]:
@@ -17,7 +17,7 @@ def dead_letters(cluster: Cluster, namespace: str = "") -> list[DeadLetter]:
     namespace = namespace or cluster.namespace
     path = path_to("configmaps", namespace)
     letters = [read(item) for item in cluster.call("GET", path, query={"labelSelector": LABEL})["items"]]
-    runs = cluster.call("GET", path_to("workflows", namespace))["items"] if letters else []
+    runs = cluster.call("GET", f"{ARGO}/namespaces/{namespace}/workflows")["items"] if letters else []
     lost = [item for item in letters if not any(matches_run(item, run) for run in runs)]
     return sorted(lost, key=lambda item: (item.since, item.name))
 
