@@ -52,7 +52,7 @@ REPORT_FOLDER = "{{=trimPrefix(trim(trim(inputs.parameters['s3-prefix']), '/') +
 It can be used only in steps with output artifacts, because other steps do not receive that setting.
 """
 
-WORTH_A_RETRY = "asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'"
+RETRYABLE = "asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'"
 """Default retry condition. All steps that use it are idempotent.
 
 Exit code 75 is :class:`steps.core.errors.Temporary`. Codes 137, 143 and 255 mean that the step was killed or its node
@@ -85,7 +85,7 @@ _VARIABLES = {"namespace": "namespace", "workflow": "name"}
 def container(
     command: StepCommand,
     *,
-    retry_when: str | None = WORTH_A_RETRY,
+    retry_when: str | None = RETRYABLE,
     timeout: str | None = None,
     s3: bool = False,
     s3_needed: bool = True,
@@ -237,6 +237,11 @@ def call(
     ]
     arguments += [Artifact(name=artifact_name(file), from_=source) for file, source in (artifacts or {}).items()]
     return Step(name=name or str(command.name), template=template.name, arguments=arguments, when=when)
+
+
+def output_of(command: StepCommand, name: str) -> str:
+    """Return the Argo variable for an output parameter of the step that `call` added for `command`."""
+    return f"{{{{steps.{command.name}.outputs.parameters.{name}}}}}"
 
 
 def workflow_parameters(commands: Iterable[StepCommand]) -> list[ParameterModel]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from tiphys.local.controllers import statefulset_plan
+from tiphys.local.controllers import statefulset as statefulset_plan
 
 
 def stateful(replicas: int, policy: str = "Parallel", **extra: Any) -> dict[str, Any]:

@@ -6,10 +6,9 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+from steps.clients.kube.api import Object
 from steps.cluster.policy import declaration
 from tiphys.install.pod_values import REMOVE, SIZES
-
-Object = dict[str, Any]
 
 SETTINGS = "tiphys-settings"
 KILL_SWITCH = "drills"

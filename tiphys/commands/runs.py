@@ -13,9 +13,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import instance_labels
 from steps.core.polling import poll
-from tiphys.runs.api import Cluster, Object, address, is_internal
+from tiphys.runs.api import Cluster, address, is_internal
 from tiphys.runs.arguments import declared, errors_by_rules, scheduled, workflow
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
 from tiphys.runs.nodes import phase_of

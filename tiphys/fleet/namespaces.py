@@ -6,11 +6,12 @@ import copy
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from steps.clients.kube.api import Object
 from steps.clients.s3.settings import Settings
 from steps.cluster.policy.declared import CONFIG_MAP, Declarations
 from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
 from tiphys.fleet.runs import SELECTORS
-from tiphys.runs.api import MYSQL, Cluster, Object
+from tiphys.runs.api import MYSQL, Cluster
 from tiphys.runs.declared import declarations_of
 from tiphys.runs.errors import Busy, Forbidden, NotFound, ToolError
 from tiphys.runs.s3 import settings_of

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
-from steps.backups.catalog.listing import parse_time
+from steps.backups.catalog.verifications import parse_time
+from steps.clients.kube.api import Object
 from steps.cluster.health.finding import CRITICAL, OK, SEVERITIES, UNKNOWN, WARNING
 from tiphys.fleet.row import Result
-from tiphys.runs.api import Object
 
 SELECTORS = (
     "workflows.argoproj.io/cron-workflow=check-all-clusters",

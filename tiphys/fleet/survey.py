@@ -8,17 +8,17 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from steps.backups.catalog.listing import parse_time
+from steps.backups.catalog.verifications import parse_time
+from steps.clients.kube.api import Object
 from steps.cluster.health.declared import judge_declaration
 from steps.cluster.health.finding import OK, UNKNOWN
 from steps.cluster.policy.declared import CONFIG_MAP
 from steps.core.errors import StepError
-from tiphys.fleet.buckets import Buckets
 from tiphys.fleet.namespaces import Namespace, find_namespaces, list_clusters, read_namespace
 from tiphys.fleet.row import DETAILS, MISSING, Result, Row
 from tiphys.fleet.runs import health_of, last_drill
-from tiphys.fleet.stored import StoredCluster
-from tiphys.runs.api import Cluster, Object
+from tiphys.fleet.stored import Buckets, StoredCluster
+from tiphys.runs.api import Cluster
 from tiphys.runs.errors import ToolError
 
 WORKERS = 32
@@ -66,8 +66,8 @@ def survey(
         return [row.result() for rows in started for row in rows], notes
 
 
-def _unreadable(namespace: str, why: str) -> Row:
-    return Row(namespace, "", unknown=set(DETAILS), notes=[why])
+def _unreadable(namespace: str, reason: str) -> Row:
+    return Row(namespace, "", unknown=set(DETAILS), notes=[reason])
 
 
 def _row(namespace: Namespace, name: str, resource: Object | None, buckets: Buckets, now: datetime) -> Row:
@@ -109,9 +109,9 @@ def _add_stored(row: Row, stored: StoredCluster, created: datetime | None) -> No
     with _or_unknown(row, "recoverable"):
         row.recoverable = stored.recoverable(created)
     if stored.unreadable:
-        name, why = max(stored.unreadable.items())
+        name, reason = max(stored.unreadable.items())
         empty = [field for field in ("backup", "verification", "recoverable") if getattr(row, field) is None]
-        row.mark_unknown(f"backup {name} cannot be read: {why}", *empty)
+        row.mark_unknown(f"backup {name} cannot be read: {reason}", *empty)
 
 
 @contextmanager

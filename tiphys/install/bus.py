@@ -9,8 +9,8 @@ their number of replicas.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
+from steps.clients.kube.api import Object
 from steps.cluster.health.storage import quantity
 from steps.core import polling
 from tiphys.install import applyset, existing, remove
@@ -18,7 +18,6 @@ from tiphys.install.kube import Kube, display_name
 from tiphys.install.plan import Plan
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
 
-Object = dict[str, Any]
 Volume = tuple[str, str, int]
 """A bus volume, as (access mode, storage class, size in bytes). The default storage class is ""."""
 

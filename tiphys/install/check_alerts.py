@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
+from steps.clients.kube.api import Object
 from steps.runbooks.dispatch_alerts import rules
 from steps.runbooks.dispatch_alerts.mapping import MAPPING, parse_settings
 from tiphys.install.findings import OK, WARNING, Finding
 from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, NotFound
-
-Object = dict[str, Any]
 
 
 def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
@@ -21,7 +19,7 @@ def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
     is missing or unreadable.
     """
     try:
-        data = kube.call("GET", f"/api/v1/namespaces/{kube.namespace}/configmaps/{MAPPING}").get("data") or {}
+        data = kube.get("configmaps", MAPPING).get("data") or {}
     except (Forbidden, NotFound):
         return
     allowed: dict[str, str] = next((item["data"] for item in objects if item["metadata"]["name"] == rules.RULES), {})

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
+from steps.clients.kube.api import Object
 from tiphys.install.findings import OK, WARNING, Finding
 from tiphys.install.images import pull_secrets
 from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, NotFound
 
-Object = dict[str, Any]
 KEY = ".dockerconfigjson"
 
 
@@ -24,7 +23,7 @@ def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
         )
         try:
             # Do not decode the Secret's values, which may be binary. Only the key names are needed.
-            data = kube.call("GET", f"/api/v1/namespaces/{kube.namespace}/secrets/{name}").get("data") or {}
+            data = kube.get("secrets", name).get("data") or {}
         except Forbidden:
             yield Finding(
                 "pull-secret", WARNING, f"you do not have permission to read Secret {name} in {kube.namespace}"

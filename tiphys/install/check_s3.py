@@ -7,6 +7,7 @@ from dataclasses import replace
 from urllib.parse import urlsplit
 
 from steps.backups.dumps.layout import FOLDER
+from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectUnreadable, is_denied, translate_errors
@@ -14,7 +15,7 @@ from steps.clients.s3.settings import CONFIG_MAP, SECRET, Settings
 from steps.core.errors import BadParameters, StepError
 from tiphys.install.credentials import S3
 from tiphys.install.findings import ERROR, OK, WARNING, Finding
-from tiphys.install.kube import Kube, Object
+from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
 from tiphys.runs.s3 import open_bucket, settings_of
 
@@ -46,10 +47,10 @@ def check(kube: Kube, s3: S3 | None) -> Finding:
         )
         return Finding("s3", ERROR, text, label)
     folder = f"folder {settings.prefix} of " if settings.prefix else ""
-    where = f"{folder}bucket {settings.bucket} at {settings.endpoint or 'AWS'}"
+    location = f"{folder}bucket {settings.bucket} at {settings.endpoint or 'AWS'}"
     try:
         with open_bucket(settings) as bucket:
-            return Finding("s3", OK, f"{where} is reachable from this machine", _note_on_unprefixed(bucket))
+            return Finding("s3", OK, f"{location} is reachable from this machine", _note_on_unprefixed(bucket))
     except ToolError as error:
         cause = error.__cause__
         host = urlsplit(settings.endpoint or "").hostname or ""
@@ -58,12 +59,12 @@ def check(kube: Kube, s3: S3 | None) -> Finding:
             # Report only a warning, because this check cannot reach a cluster-internal host from outside the cluster.
             # An HTTP error from such a host is also only a warning, because a proxy may have sent the response.
             return Finding(
-                "s3", WARNING, f"{where} has a cluster-internal address and cannot be checked from this machine"
+                "s3", WARNING, f"{location} has a cluster-internal address and cannot be checked from this machine"
             )
         text = str(cause) if cause else error.message
         if settings.access_key is None and not is_unreachable:
             return Finding(
-                "s3", WARNING, f"{where} was checked without keys, because the pods use a workload identity: {text}"
+                "s3", WARNING, f"{location} was checked without keys, because the pods use a workload identity: {text}"
             )
         if isinstance(cause, StepError) and is_denied(cause):
             return Finding(

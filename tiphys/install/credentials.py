@@ -5,24 +5,22 @@ Credentials are never printed, and never read from the command line, where other
 
 from __future__ import annotations
 
-import base64
 import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any
 from urllib.parse import urlsplit
 
+from steps.clients.kube.api import Object
 from steps.clients.s3.settings import SECRET as S3_SECRET
 from steps.clients.s3.settings import Settings
 from steps.core.errors import BadParameters
 from tiphys.install import applyset, artifacts
 from tiphys.install.kube import Kube, display_name
 from tiphys.install.plan import GIVEN
+from tiphys.local.api.objects import opaque_secret
 from tiphys.rendering import as_yaml
 from tiphys.runs.errors import ToolError
 from tiphys.runs.s3 import TIMEOUT_SECONDS
-
-Object = dict[str, Any]
 
 WEBHOOK = "tiphys-webhook"
 GITHUB = "tiphys-github"
@@ -115,13 +113,8 @@ def keys(source: str, environment: Mapping[str, str], stdin: str) -> dict[str, s
 
 
 def _secret(name: str, data: Mapping[str, str]) -> Object:
-    return {
-        "apiVersion": "v1",
-        "kind": "Secret",
-        "metadata": {"name": name, "labels": {"app.kubernetes.io/part-of": "tiphys"}, "annotations": {GIVEN: "true"}},
-        "type": "Opaque",
-        "data": {key: base64.b64encode(value.encode()).decode() for key, value in data.items()},
-    }
+    metadata = {"name": name, "labels": {"app.kubernetes.io/part-of": "tiphys"}, "annotations": {GIVEN: "true"}}
+    return opaque_secret(metadata, data)
 
 
 def webhook_secret() -> Object:
@@ -187,7 +180,7 @@ def s3_objects(s3: S3, own_repository: bool = False) -> list[Object]:
     return [_secret(S3_SECRET, s3.data()), config]
 
 
-def refuse_others(kube: Kube, objects: list[Object]) -> None:
+def refuse_unmanaged(kube: Kube, objects: list[Object]) -> None:
     """Raise ToolError if one of the objects already exists and was not created by `tiphys install`."""
     for manifest in objects:
         live = kube.find(manifest)

@@ -10,13 +10,11 @@ from __future__ import annotations
 import copy
 import re
 from collections.abc import Iterable
-from typing import Any
 
+from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import INSTANCE_LABEL, instance_labels
-from tiphys.install.kube import Kube, UnknownKind
-from tiphys.runs.errors import Forbidden, NotFound, ToolError
-
-Object = dict[str, Any]
+from tiphys.install.kube import Kube
+from tiphys.runs.errors import ToolError
 
 NONE = "none"
 """Value of --instance-id that removes a saved ID."""
@@ -49,9 +47,9 @@ def assign(objects: list[Object], instance_id: str) -> list[Object]:
     return assigned
 
 
-def ids_of(one: Object) -> set[str]:
+def ids_of(obj: Object) -> set[str]:
     """Return the instance IDs of the runs that an object starts. The set includes "" if a run would have no ID."""
-    return {instance_labels(part).get(INSTANCE_LABEL, "") for part in _labelled_parts(one)}
+    return {instance_labels(part).get(INSTANCE_LABEL, "") for part in _labelled_parts(obj)}
 
 
 def id_of(objects: Iterable[Object]) -> str:
@@ -61,13 +59,7 @@ def id_of(objects: Iterable[Object]) -> str:
 
 def installed(kube: Kube) -> list[Object]:
     """Return the installed Tiphys WorkflowTemplates, CronWorkflows and Sensors, skipping unreadable kinds."""
-    objects = []
-    for kind in _KINDS:
-        try:
-            objects += kube.all(kube.resource("argoproj.io/v1alpha1", kind), "app.kubernetes.io/part-of=tiphys")
-        except (UnknownKind, Forbidden, NotFound):
-            continue
-    return objects
+    return kube.readable("argoproj.io/v1alpha1", *_KINDS, labels="app.kubernetes.io/part-of=tiphys")
 
 
 def _labelled_parts(manifest: Object) -> list[Object]:

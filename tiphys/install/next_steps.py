@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
+from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION
 from steps.cluster.policy.declared import CONFIG_MAP as DECLARED
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL, DRILLS_LABEL, GAME_DAY_LABEL, SCRATCH_LABEL
@@ -16,7 +16,6 @@ from tiphys.install.selection import Selection
 from tiphys.runs.declared import clusters_with_declared
 from tiphys.runs.errors import Forbidden, NotFound
 
-Object = dict[str, Any]
 Clusters = dict[str, list[str]]
 """The features that each cluster has opted in to, by cluster name."""
 

@@ -9,17 +9,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from importlib.metadata import version
 from pathlib import Path
-from typing import Any
 
 import tiphys
+from steps.clients.kube.api import Object
 from tiphys.install import applyset, artifacts, images, instance, kustomize, parts, pod_values
 from tiphys.install.kube import Kube
 from tiphys.install.order import sort_key
 from tiphys.install.shared_bus import move_to_shared_bus
 from tiphys.install.stagger import stagger
 from tiphys.runs.errors import ToolError
-
-Object = dict[str, Any]
 
 SIZES = ("single-node", "production")
 """The sizing overlays. An installation uses exactly one of them."""
@@ -203,11 +201,11 @@ def _is_selected(manifest: Object, options: InstallOptions) -> bool:
     return optional.get(parts.part_of(manifest), True)
 
 
-def certificates(one: Object) -> set[str]:
+def certificates(obj: Object) -> set[str]:
     """Return the names of the TLS Secrets that an EventSource's endpoints use."""
-    if one["kind"] != "EventSource":
+    if obj["kind"] != "EventSource":
         return set()
-    spec = one["spec"]
+    spec = obj["spec"]
     endpoints = [*spec.get("webhook", {}).values(), *(hook["webhook"] for hook in spec.get("github", {}).values())]
     return {webhook["serverCertSecret"]["name"] for webhook in endpoints if "serverCertSecret" in webhook}
 

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
+from steps.clients.kube.api import Object
 from steps.core.polling import now, poll
 from tiphys.install.check_cluster import unready
 from tiphys.install.kube import Kube, display_name
 from tiphys.runs.errors import Forbidden
-
-Object = dict[str, Any]
 
 PAUSE_SECONDS = 1.0
 _DEPLOYED = {"EventSource": "eventsource-name", "Sensor": "sensor-name"}

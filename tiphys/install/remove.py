@@ -6,8 +6,8 @@ import contextlib
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from typing import Any
 
+from steps.clients.kube.api import Object
 from steps.core import polling
 from steps.core.report.text import join_names
 from tiphys.install import applyset, existing, node_permissions, order, ownership
@@ -15,7 +15,6 @@ from tiphys.install.kube import Kube, UnknownKind, display_name
 from tiphys.install.plan import THREADS, members
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
 
-Object = dict[str, Any]
 Report = Callable[[str, str], None]
 """Progress callback that receives an action (`removed` or `waiting`) and an object name."""
 
@@ -51,14 +50,14 @@ class Removal:
     """The objects that an uninstall would delete and keep.
 
     Attributes:
-        going: Objects to delete, in order, ending with the ApplySet parent.
+        objects: Objects to delete, in order, ending with the ApplySet parent.
         kept: Secrets that the user asked to keep.
         namespace: The Namespace if the install created it, or None.
         others: Other objects in the namespace, as ``Kind/name``. The namespace is kept if there are any.
         notes: Messages for the user about anything else that is kept.
     """
 
-    going: list[Object]
+    objects: list[Object]
     kept: list[Object]
     namespace: Object | None
     others: list[str]
@@ -206,8 +205,8 @@ def execute(kube: Kube, removal: Removal, *, seconds: float, report: Report) -> 
         ToolError: Some objects still exist after `seconds`.
     """
     deadline = polling.now() + seconds
-    delete_objects(kube, removal.going[:-1], deadline, report)
-    _remove(kube, removal.going[-1:], deadline, report)
+    delete_objects(kube, removal.objects[:-1], deadline, report)
+    _remove(kube, removal.objects[-1:], deadline, report)
     # List the namespace's objects again, because the deletions also removed dependents such as volume claims.
     others = all_objects(kube)
     if removal.namespace is not None and not others:
@@ -239,8 +238,7 @@ def dependants(kube: Kube, deleted: list[Object]) -> list[Object]:
     listed = []
     for namespace in sorted({item["metadata"].get("namespace") or kube.namespace for item in deleted}):
         for version, kind in _DEPENDANT_KINDS:
-            with contextlib.suppress(NotFound, Forbidden, UnknownKind):
-                listed += kube.all(kube.resource(version, kind), namespace=namespace)
+            listed += kube.readable(version, kind, namespace=namespace)
     owners = {item["metadata"].get("uid") for item in deleted}
     buses = {item["metadata"]["name"] for item in deleted if item["kind"] == "EventBus"}
     owned: dict[str, Object] = {}

@@ -6,8 +6,20 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps.backups.status.max_age import BACKUP_DUE_HOURS
-from tiphys.monitoring.checks import existing, last_check, missing_backups, reported, stale_backups
-from tiphys.monitoring.queries import KEPT, by_namespace, latest, most, schedule_age, series, with_cluster
+from tiphys.monitoring.queries import (
+    RETENTION,
+    by_namespace,
+    existing,
+    last_check,
+    latest,
+    maximum,
+    missing_backups,
+    reported,
+    schedule_age,
+    series,
+    stale_backups,
+    with_cluster,
+)
 
 PAGE = "../examples/prometheus-rule.yaml"
 """Path of the generated PrometheusRule file, relative to manifests/base."""
@@ -48,7 +60,7 @@ def _verdict(verdict: str) -> str:
 
 
 def _schedules(**matchers: str) -> str:
-    return by_namespace(f"last_over_time({series(_SCHEDULES, **matchers)}[{KEPT}])")
+    return by_namespace(f"last_over_time({series(_SCHEDULES, **matchers)}[{RETENTION}])")
 
 
 def _overdue(last: str, seconds: int, installed: str) -> str:
@@ -109,7 +121,7 @@ ALERTS = (
     ),
     Alert(
         "TiphysLostWrites",
-        existing(f"{most(series('tiphys_lost_writes'), 'runbook', 'fault')} > 0"),
+        existing(f"{maximum(series('tiphys_lost_writes'), 'runbook', 'fault')} > 0"),
         "critical",
         "0m",
         "The last run of a runbook or fault lost acknowledged writes.",

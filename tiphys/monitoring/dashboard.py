@@ -7,8 +7,21 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from tiphys.monitoring.checks import backup_age, backup_limit, existing, last_check, reported
-from tiphys.monitoring.queries import KEPT, added, by_namespace, latest, most, schedule_age, series, with_cluster
+from tiphys.monitoring.queries import (
+    RETENTION,
+    added,
+    backup_age,
+    backup_limit,
+    by_namespace,
+    existing,
+    last_check,
+    latest,
+    maximum,
+    reported,
+    schedule_age,
+    series,
+    with_cluster,
+)
 
 PAGE = "../grafana/tiphys.json"
 """Path of the generated Grafana dashboard, relative to manifests/base."""
@@ -32,7 +45,7 @@ def _chosen(expression: str) -> str:
 
 
 def _gauge(name: str, *labels: str) -> str:
-    return _chosen(most(_series(name), *labels))
+    return _chosen(maximum(_series(name), *labels))
 
 
 @dataclass(frozen=True)
@@ -228,7 +241,7 @@ PANELS = (
         "timeseries",
         [
             (f"time() - {last_check(**_NAMESPACE)}", "{{cluster_namespace}} hourly check"),
-            (f"time() - {by_namespace(f'last_over_time({_REAPED}[{KEPT}])')}", "{{cluster_namespace}} reap"),
+            (f"time() - {by_namespace(f'last_over_time({_REAPED}[{RETENTION}])')}", "{{cluster_namespace}} reap"),
         ],
         "s",
         8,
@@ -283,7 +296,7 @@ def _choice(name: str, label: str) -> dict[str, Any]:
     # Fill the drop-down list from the health check's metric as well as from the run counter.
     # The run counter alone would miss a cluster that is checked hourly but has never been the target of a run.
     names = map(series, ("tiphys_runs_total", "tiphys_cluster_seen_timestamp_seconds"))
-    query = f"query_result({most(' or '.join(f'last_over_time({each}[$__range])' for each in names))})"
+    query = f"query_result({maximum(' or '.join(f'last_over_time({each}[$__range])' for each in names))})"
     return {
         "name": name,
         "label": name.capitalize(),

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from steps.clients.kube.api import Object
 from steps.cluster.policy.declared import CONFIG_MAP, Declarations
-from tiphys.runs.api import Cluster, Object
+from tiphys.runs.api import Cluster
 from tiphys.runs.errors import NotFound, ToolError
 
 

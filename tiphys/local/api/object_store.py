@@ -17,8 +17,7 @@ from typing import Any
 from steps.core.polling import poll
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
-from tiphys.local.api.s3_client import s3_client
-from tiphys.local.api.secrets import decode_secret
+from tiphys.local.api.objects import decode_secret
 from tiphys.local.process.settings import NAMESPACE
 
 log = logging.getLogger(__name__)
@@ -36,8 +35,38 @@ It is short because the kubelet retries a failed download.
 
 _RETRY_INTERVAL = 0.5
 
-Tell = Callable[[str], None]
+Report = Callable[[str], None]
 """Callback that is called once, with a status message, if a transfer has to wait for S3."""
+
+
+def s3_client(
+    endpoint: str,
+    access_key: str,
+    secret_key: str,
+    region: str,
+    *,
+    tries: int,
+    connect_seconds: float,
+    read_seconds: float,
+) -> Any:
+    """Return a boto3 client that bypasses proxies and uses path-style addressing, so that it needs no DNS."""
+    import boto3
+    from botocore.config import Config
+
+    return boto3.client(
+        "s3",
+        endpoint_url=endpoint,
+        aws_access_key_id=access_key,
+        aws_secret_access_key=secret_key,
+        region_name=region,
+        config=Config(
+            s3={"addressing_style": "path"},
+            retries={"total_max_attempts": tries},
+            connect_timeout=connect_seconds,
+            read_timeout=read_seconds,
+            proxies={},
+        ),
+    )
 
 
 class ArtifactError(Exception):
@@ -91,7 +120,7 @@ def log_only(sentence: str) -> None:
     """
 
 
-async def _with_retries(subject: str, operation: Callable[[], None], timeout: float, report: Tell) -> None:
+async def _with_retries(subject: str, operation: Callable[[], None], timeout: float, report: Report) -> None:
     """Run `operation` in a thread, retrying while S3 is unavailable.
 
     Raises:
@@ -127,7 +156,7 @@ async def upload(
     bucket: str,
     key: str,
     timeout: float = UPLOAD_TIMEOUT,
-    report: Tell = log_only,
+    report: Report = log_only,
 ) -> None:
     """Upload `file` to `key`. If `bucket` is empty, use the store's default bucket.
 
@@ -173,7 +202,7 @@ async def fetch(home: Path, item: Mapping[str, Any], target: Path) -> None:
 
 
 async def read_store(
-    kube: Any, namespace: str, timeout: float = UPLOAD_TIMEOUT, report: Tell = log_only
+    kube: Any, namespace: str, timeout: float = UPLOAD_TIMEOUT, report: Report = log_only
 ) -> ArtifactStore:
     """Read the S3 endpoint and credentials from their Secret, waiting for the Secret to be created if necessary.
 

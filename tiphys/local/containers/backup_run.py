@@ -19,7 +19,7 @@ from steps.backups.dumping.dump import DumpOptions, write_dump
 from steps.backups.dumping.snapshot import take_snapshot
 from steps.backups.dumps import server_schema
 from steps.backups.dumps.server_schema import Selection
-from steps.clients.mysql.connection import SERVER_PORT, Credentials
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, unquoted
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError
 from steps.core.log import set_step
@@ -51,7 +51,7 @@ _IDENTIFIER = r"`(?:[^`]|``)*`|[^.`]+"
 
 
 def _unquote(part: str) -> str:
-    return part[1:-1].replace("``", "`") if part.startswith("`") else part
+    return unquoted(part) if part.startswith("`") else part
 
 
 class NoSource(Exception):

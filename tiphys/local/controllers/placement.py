@@ -11,10 +11,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from steps.clients.kube.api import Object
 from tiphys.local.api.label_selectors import requirement_met, selects
-from tiphys.local.controllers.podstate import condition, controller_of, is_deleted, is_finished, labels
+from tiphys.local.api.objects import condition, controller_of, is_deleted, is_finished, labels
 
-Object = Mapping[str, Any]
 HOSTNAME = "kubernetes.io/hostname"
 _EFFECTS = ("NoSchedule", "NoExecute")
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from steps.clients.mysql.gtid import GtidSet
+from tiphys.local.api import objects
 from tiphys.local.api.timestamps import parse_time
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.metadata import ClusterMetadata
@@ -115,11 +116,10 @@ class Member:
 
 def condition(pod: Mapping[str, Any], kind: str) -> bool:
     """Return whether the pod condition of type `kind` is true."""
-    conditions = (pod.get("status") or {}).get("conditions") or []
-    return any(item["type"] == kind and item["status"] == "True" for item in conditions)
+    return objects.condition(pod, kind).get("status") == "True"
 
 
-def going_since(pod: Mapping[str, Any]) -> float | None:
+def seconds_since_deletion(pod: Mapping[str, Any]) -> float | None:
     """Return the seconds since a pod's deletion was requested, or None if it is not being deleted.
 
     A pod's deletionTimestamp is the time of the request plus the grace period.

@@ -9,16 +9,16 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
+from tiphys.local.api.objects import is_ready
 from tiphys.local.platform.addresses import Socket, is_connected, listens, sockets
 from tiphys.local.platform.record import PartState, Record
 from tiphys.local.process.settings import NAMESPACE, Settings
 from tiphys.local.s3.state import State
 
-GIVE_UP = 4
+MAX_RESTARTS = 4
 """Number of restarts after which a component is reported as failed. The supervisor still keeps restarting it."""
 
 
@@ -40,11 +40,6 @@ class Readiness:
         return self.state in ("ready", "absent", "failed")
 
 
-def node_is_ready(node: dict[str, Any]) -> bool:
-    conditions = node.get("status", {}).get("conditions", [])
-    return any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)
-
-
 async def read_readiness(settings: Settings, kube: Kube) -> dict[str, Readiness]:
     """Return the readiness of every component in the supervisor's state file."""
     record = Record.load(settings.home)
@@ -54,7 +49,7 @@ async def read_readiness(settings: Settings, kube: Kube) -> dict[str, Readiness]
     for name, state in record.parts.items():
         if state.state != "running":
             shown_state = {"waiting": "starting", "stopping": "stopped"}.get(state.state, state.state)
-            if shown_state == "restarting" and state.restarts >= GIVE_UP:
+            if shown_state == "restarting" and state.restarts >= MAX_RESTARTS:
                 shown_state = "failed"
             parts[name] = Readiness(shown_state, state.message)
         elif name == "s3":
@@ -98,7 +93,7 @@ async def _node_readiness(settings: Settings, kube: Kube) -> Readiness:
         nodes = await kube.list("nodes")
     except ApiError:
         return Readiness("starting")
-    ready = sum(map(node_is_ready, nodes))
+    ready = sum(map(is_ready, nodes))
     enough = ready >= settings.nodes
     return Readiness("ready" if enough else "starting", f"{ready} of {settings.nodes} nodes Ready")
 
