@@ -6,12 +6,12 @@ from dataclasses import replace
 
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dumps.source import Source, read_all
-from steps.clients.kube.api import Object
 from steps.cluster.client import Kube
 from steps.cluster.policy.declared import with_declared
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST, ClusterRequest
 from steps.cluster.spec.references import excessive_access
-from steps.cluster.spec.source import SourceSpec, lookup
+from steps.cluster.spec.source import SourceSpec
 from steps.core.declare import option
 from steps.core.errors import BadParameters, Refused
 from steps.core.parameters import CLUSTER_NAME
@@ -43,12 +43,12 @@ def read_source(kube: Kube, like: str, dump: Source, backup: str) -> SourceSpec:
         Refused: The backup is not authenticated, and its spec grants more access than a database needs.
     """
     if like != BACKUP:
-        if kube.find("innodbclusters", like) is None:
+        if (cluster := kube.find_cluster(like)) is None:
             raise BadParameters(
                 f"like={like}: there is no InnoDBCluster {like} in namespace {kube.namespace}. Name an existing "
                 "cluster, or set like=backup to use the spec that is stored in the backup."
             )
-        return SourceSpec.of(with_declared(kube, kube.cluster(like), strict=True))
+        return SourceSpec.of(with_declared(kube, cluster, strict=True))
     manifest = Manifest.parse(read_all(dump, MANIFEST), physical=True) if MANIFEST in dump.files() else None
     if manifest is None or manifest.cluster_spec is None:
         raise BadParameters(
@@ -81,7 +81,7 @@ def sized_like(source: SourceSpec, request: ClusterRequest) -> ClusterRequest:
     )
 
 
-def earlier_copy(existing: Object) -> SourceSpec:
+def earlier_copy(existing: Cluster) -> SourceSpec:
     """Return the spec of a cluster that an interrupted restore created.
 
     The spec's `instances` is raised to the number of servers that the cluster should have after the restore.
@@ -98,7 +98,7 @@ def earlier_copy(existing: Object) -> SourceSpec:
     return replace(source, spec={**source.spec, "instances": max(servers, source.servers)}, omitted=())
 
 
-def planned_servers(cluster: Object) -> int:
+def planned_servers(cluster: Cluster) -> int:
     """Return the number of servers that a cluster will have after its restore, or 0 if `like` did not create it."""
-    text = str(lookup(cluster, "metadata", "annotations", SERVERS_ANNOTATION))
+    text = str(cluster.annotations.get(SERVERS_ANNOTATION))
     return int(text) if text in set("123456789") else 0

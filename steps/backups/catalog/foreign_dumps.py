@@ -20,6 +20,7 @@ from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME, Text
@@ -159,8 +160,8 @@ def _profile(kube: Kube, obj: Object) -> Object:
     spec: Object = obj["spec"]
     if profile := spec.get("backupProfile"):
         return dict(profile)
-    cluster = kube.find("innodbclusters", str(spec.get("clusterName"))) or {"spec": {}}
-    profiles = {each.get("name"): each for each in cluster["spec"].get("backupProfiles") or []}
+    cluster = kube.find_cluster(str(spec.get("clusterName"))) or Cluster()
+    profiles = {each.get("name"): each for each in cluster.spec.get("backupProfiles") or []}
     if (name := spec.get("backupProfileName")) not in profiles:
         raise StepError(
             f"MySQLBackup {obj['metadata']['name']} refers to the profile {name!r} of InnoDBCluster "

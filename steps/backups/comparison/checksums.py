@@ -148,7 +148,7 @@ class _Walker:
 
 
 def checksum_snapshot(
-    readers: Sequence[Any], tables: Sequence[TableSource], limiter: RateLimiter, estimated_rows: int
+    readers: Sequence[Connection], tables: Sequence[TableSource], limiter: RateLimiter, estimated_rows: int
 ) -> list[TableChecksums]:
     """Checksum tables over connections that share a snapshot, and end their transactions.
 
@@ -232,7 +232,7 @@ def _try(found: TableChecksums, read: Callable[..., Checksum | None], *arguments
         return None
 
 
-def _on_each(connections: Sequence[Connection], work: Callable[[Any], None], stopped: threading.Event) -> None:
+def _on_each(connections: Sequence[Connection], work: Callable[[Connection], None], stopped: threading.Event) -> None:
     """Run `work` on each connection in its own thread. If any thread fails, set `stopped` and raise its error."""
 
     def run(connection: Connection) -> None:

@@ -12,7 +12,7 @@ from steps.backups.dumps.metadata import RestorePlan, SchemaPlan
 from steps.backups.dumps.row_reader import SESSION_SQL
 from steps.backups.loading.adapt_program import with_reads_sql_data
 from steps.backups.loading.adapt_table import for_target
-from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement, unquoted
+from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, refuses_statement, unquoted
 
 SHOWN = 100
 """Length of the excerpts shown when two definitions differ. Each excerpt starts just before the difference."""
@@ -28,7 +28,7 @@ _TABLE_CHARACTERS = re.compile(r"^\).* DEFAULT CHARSET=(\w+)(?: COLLATE=(\w+))?"
 _COLLATIONS = "SELECT character_set_name, default_collate_name FROM information_schema.character_sets"
 _SPACE = re.compile(r"(`[^`\n]*`|'(?:[^'\\\r\n]|\\.)*')|\s+")
 """Matches whitespace to collapse. Quoted strings match as group 1, so that their whitespace can be preserved."""
-_FOREIGN = re.compile(r"  CONSTRAINT `(?:[^`]|``)*` FOREIGN KEY ")
+_FOREIGN = re.compile(rf"  CONSTRAINT {QUOTED_NAME} FOREIGN KEY ")
 
 
 def compare_definitions(connection: Connection, plan: RestorePlan) -> dict[str, list[str]]:

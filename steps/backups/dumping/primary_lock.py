@@ -76,6 +76,7 @@ def block_ddl(primary: Member, sources: Iterable[Member], credentials: Credentia
 def _reason_to_release(connection: Connection) -> str:
     if is_switching_over(connection) or query(connection, _BECOMING_READ_ONLY)[0][0]:
         return "the server is becoming read-only"
-    if any(each.is_applier or each.is_maintenance for each in read_waiters(connection, [connection.connection_id])):
+    sessions = [connection.connection_id or 0]
+    if any(each.is_applier or each.is_maintenance for each in read_waiters(connection, sessions)):
         return "another runbook, the operator or an applier runs DDL"
     return ""

@@ -19,7 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from steps.backups.dumping.watchdog import mark_sessions, watch_snapshot
 from steps.backups.dumps.row_reader import SESSION_SQL
@@ -77,7 +77,7 @@ class Snapshot:
     """
 
     control: Connection
-    readers: list[Any]
+    readers: list[Connection]
     server: str
     version: str
     hostname: str
@@ -139,7 +139,7 @@ def take_snapshot(
     """
     with ExitStack() as stack:
 
-        def connect() -> Any:
+        def connect() -> Connection:
             connection = stack.enter_context(
                 session(address, port, credentials, what=what, read_timeout=READ_TIMEOUT_SECONDS, timeout=10)
             )
@@ -195,7 +195,7 @@ def _begin(worker: Connection) -> None:
     query(worker, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
 
 
-def _begin_between_commits(control: Connection, workers: list[Any], what: str, *, exact: bool) -> LogStatus:
+def _begin_between_commits(control: Connection, workers: list[Connection], what: str, *, exact: bool) -> LogStatus:
     """Start all snapshot transactions in a gap between commits, and return the log status at that point.
 
     A transaction is written to the binary log before it becomes visible. The snapshots are therefore identical under

@@ -10,7 +10,7 @@ import threading
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, Connection, Credentials, query, session
 from steps.cluster.operator.accounts import is_internal
@@ -66,7 +66,7 @@ def read_waiters(connection: Connection, holders: Collection[int]) -> list[Waite
     ]
 
 
-def mark_sessions(connections: Iterable[Any]) -> Callable[[Any], list[int]]:
+def mark_sessions(connections: Iterable[Connection]) -> Callable[[Connection], list[int]]:
     """Return a function that finds these connections' IDs. Stored IDs would be wrong after a restart of the server."""
     lookups = []
     for connection in connections:
@@ -89,7 +89,7 @@ def in_background(work: Callable[[threading.Event], None]) -> Iterator[None]:
 
 @contextmanager
 def watch_snapshot(
-    address: str, port: int, credentials: Credentials, what: str, sessions: Callable[[Any], Collection[int]]
+    address: str, port: int, credentials: Credentials, what: str, sessions: Callable[[Connection], Collection[int]]
 ) -> Iterator[Callable[[], None]]:
     """Kill a snapshot's sessions if they block the server. Yield a function that raises SnapshotLost if that happened.
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from steps.backups.catalog.manifest import Manifest
 from steps.backups.dumps.server_schema import Selection
-from steps.clients.mysql.connection import quoted, unquoted
+from steps.clients.mysql.connection import QUOTED_NAME, quoted, unquoted
 
 _SHELL_OPTIONS = {
     "table": "Tables",
@@ -21,7 +21,7 @@ _SHELL_OPTIONS = {
 }
 """The word that stands for each kind of object in MySQL Shell's filter options, such as ``excludeRoutines``."""
 
-_NAME_PART = re.compile(r"`(?:[^`]|``)*`|[^.`]+")
+_NAME_PART = re.compile(rf"{QUOTED_NAME}|[^.`]+")
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from steps.clients.mysql.connection import unquoted
+from steps.clients.mysql.connection import QUOTED_NAME, unquoted
 
 CREATE_SCHEMA = re.compile(r"CREATE\s+(?:DATABASE|SCHEMA)\b", re.IGNORECASE)
 _SINGLE, _DOUBLE = r"""'[^'\\]*(?:\\.[^'\\]*)*'""", r'''"[^"\\]*(?:\\.[^"\\]*)*"'''
@@ -132,10 +132,10 @@ class TableShape:
     engine: str
 
 
-_COLUMN = re.compile(r"\s*(`(?:[^`]|``)*`)\s+(.*)")
-_UNIQUE = re.compile(r"\s*UNIQUE KEY `(?:[^`]|``)*` (\(.*)")
-_PARTS = re.compile(r"\((`(?:[^`]|``)*`(?: DESC)?(?:,`(?:[^`]|``)*`(?: DESC)?)*)\)")
-_NAME = re.compile(r"`(?:[^`]|``)*`")
+_COLUMN = re.compile(rf"\s*({QUOTED_NAME})\s+(.*)")
+_UNIQUE = re.compile(rf"\s*UNIQUE KEY {QUOTED_NAME} (\(.*)")
+_PARTS = re.compile(rf"\(({QUOTED_NAME}(?: DESC)?(?:,{QUOTED_NAME}(?: DESC)?)*)\)")
+_NAME = re.compile(QUOTED_NAME)
 _ENGINE = re.compile(r"\bENGINE\s*=\s*(\w+)", re.IGNORECASE)
 
 
@@ -166,7 +166,7 @@ def table_shape(sql: str) -> TableShape:
     return TableShape(primary or any(columns <= not_null for columns in unique), engine[-1] if engine else "InnoDB")
 
 
-_ENUM = re.compile(r"\s*(`(?:[^`]|``)*`) enum\(((?:'(?:[^']|'')*',?)+)\)")
+_ENUM = re.compile(rf"\s*({QUOTED_NAME}) enum\(((?:'(?:[^']|'')*',?)+)\)")
 _MEMBER = re.compile(r"'((?:[^']|'')*)'")
 
 
@@ -180,7 +180,7 @@ def enums_without_empty(sql: str) -> list[str]:
     return [unquoted(name) for name in without_empty]
 
 
-_GENERATED = re.compile(r"^\s*(`(?:[^`]|``)*`) .*?\bGENERATED ALWAYS AS \(", re.MULTILINE)
+_GENERATED = re.compile(rf"^\s*({QUOTED_NAME}) .*?\bGENERATED ALWAYS AS \(", re.MULTILINE)
 _EXPRESSION = re.compile(r"\bKEY .*[(,]\(|\bCHECK \(|PARTITION BY .*\(.*\(")
 
 

@@ -10,7 +10,7 @@ from typing import Any
 from steps.backups.dumps.columns import as_text
 from steps.backups.dumps.server_schema import SchemaInfo
 from steps.backups.dumps.table_definition import read_exact_definition
-from steps.clients.mysql.connection import Connection, query, quoted
+from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted
 from steps.core.errors import StepError
 from steps.core.log import log
 
@@ -75,7 +75,7 @@ def table(connection: Connection, header: Header, schema: str, name: str) -> str
     )
 
 
-_LISTED = re.compile(r"^  (`(?:[^`]|``)*`) (?:enum|set)\(.*\?", re.MULTILINE)
+_LISTED = re.compile(rf"^  ({QUOTED_NAME}) (?:enum|set)\(.*\?", re.MULTILINE)
 
 
 def _check_labels(connection: Connection, schema: str, name: str, created: str) -> None:

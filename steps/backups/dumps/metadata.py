@@ -16,6 +16,7 @@ from steps.backups.dumps.layout import InvalidDump
 from steps.backups.dumps.source import Source, missing_file, read_all
 from steps.backups.dumps.source_settings import SourceSettings
 from steps.clients.mysql.connection import quoted
+from steps.cluster.operator.names import SYSTEM_SCHEMAS
 from steps.cluster.restores.scope import Scope
 from steps.core.errors import BadParameters, Refused
 from steps.core.log import Progress
@@ -29,7 +30,7 @@ CAPABILITIES = ("partition_awareness", layout.MULTIFILE)
 MySQL Shell 9.7 defines additional ones for Oracle's cloud and Enterprise services.
 """
 
-NEVER_RESTORED = ("tiphys", "mysql", "sys", "information_schema", "performance_schema", "mysql_innodb_cluster_metadata")
+NEVER_RESTORED = ("tiphys", *SYSTEM_SCHEMAS)
 """Schemas that are never restored, because they belong to the server, the operator or Tiphys on every cluster."""
 
 

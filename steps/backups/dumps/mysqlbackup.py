@@ -17,12 +17,14 @@ from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import quoted
 from steps.clients.mysql.name_pattern import NamePattern, split_name
 from steps.clients.s3.settings import Settings
-from steps.cluster.client import CLUSTER_LABEL
+from steps.cluster.client import BACKUPS, CLUSTER_LABEL
 from steps.cluster.operator.accounts import FIXED_NAMES
+from steps.cluster.operator.names import METADATA
+from steps.cluster.resource import API_VERSION
 from steps.core.errors import BadParameters
 
-API = "mysql.oracle.com/v2"
-PLURAL = "mysqlbackups"
+API = API_VERSION
+PLURAL = BACKUPS
 WORKFLOW = "tiphys.dev/workflow"
 """Annotation with the name of the requesting run. A restarted step uses it to find its MySQLBackup."""
 MANAGED_BY = {"app.kubernetes.io/managed-by": "tiphys"}
@@ -121,7 +123,7 @@ def dump_options(include: Sequence[str], exclude: Sequence[str], threads: int) -
     # Exclude the internal schemas, which every cluster has and a restore would skip anyway.
     # Dumping the `tiphys` schema would also create a file named tiphys.json, which collides with our manifest.
     excluded_schemas = [
-        "mysql_innodb_cluster_metadata",
+        METADATA,
         "tiphys",
         *(split_name(name)[0] for name in exclude if not split_name(name)[1]),
     ]

@@ -11,15 +11,16 @@ from steps.backups.dumps.columns import COLUMN_PARTS, Column, as_text, parse_col
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.name_pattern import NamePattern, quote_if_needed, suggestion
 from steps.cluster.operator.accounts import FIXED_NAMES, is_internal
+from steps.cluster.operator.names import METADATA
 from steps.cluster.restores.scope import ExistingObjects
 from steps.core.errors import BadParameters
 
 SYSTEM_SCHEMAS = (
     "information_schema",
     "mysql",
-    "mysql_innodb_cluster_metadata",
-    "mysql_innodb_cluster_metadata_bkp",
-    "mysql_innodb_cluster_metadata_previous",
+    METADATA,
+    f"{METADATA}_bkp",
+    f"{METADATA}_previous",
     "ndbinfo",
     "performance_schema",
     "sys",

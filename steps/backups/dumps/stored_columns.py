@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from steps.backups.dumps.columns import TEXT_TYPES
 from steps.backups.dumps.ddl_reader import create_table
-from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement, unquoted
+from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, refuses_statement, unquoted
 from steps.core.log import log
 
 UTC = "+00:00"
@@ -33,8 +33,8 @@ OFFSETS = tuple(
 )
 """UTC offsets that real time zones use. Whole-hour offsets come first."""
 
-_COLUMN = re.compile(r"  (`(?:[^`]|``)*`) (\w+)(?:\(([\d,]+)\))?( unsigned)?[^\n]*?(?: GENERATED ALWAYS AS \(|(?=\n))")
-_TOKEN = re.compile(r"'(?:[^'\\]|''|\\.)*'|`(?:[^`]|``)*`|[()]", re.DOTALL)
+_COLUMN = re.compile(rf"  ({QUOTED_NAME}) (\w+)(?:\(([\d,]+)\))?( unsigned)?[^\n]*?(?: GENERATED ALWAYS AS \(|(?=\n))")
+_TOKEN = re.compile(rf"'(?:[^'\\]|''|\\.)*'|{QUOTED_NAME}|[()]", re.DOTALL)
 _CASTS = {"timestamp": "DATETIME", "tinyint": "SIGNED", "smallint": "SIGNED", "mediumint": "SIGNED", "int": "SIGNED"}
 _CASTS |= {"bigint": "SIGNED"} | {kind: kind.upper() for kind in ("date", "datetime", "time", "year", "decimal")}
 """For each column type, the CAST target that converts a value as the server would when storing it."""

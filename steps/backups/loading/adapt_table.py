@@ -6,11 +6,12 @@ import re
 
 from steps.backups.dumps.ddl_reader import has_auto_increment
 from steps.backups.dumps.metadata import TablePlan
+from steps.clients.mysql.connection import QUOTED_NAME
 
 _STORAGE_LOCATION = re.compile(
     r"""(?P<kept>'(?:[^'\\]|''|\\.)*')"""
-    r"""|/\*!50100 TABLESPACE `(?:[^`]|``)*` \*/"""
-    r"""|\bTABLESPACE\s*=?\s*`(?:[^`]|``)*`"""
+    rf"""|/\*!50100 TABLESPACE {QUOTED_NAME} \*/"""
+    rf"""|\bTABLESPACE\s*=?\s*{QUOTED_NAME}"""
     r"""|\b(?:DATA|INDEX)\s+DIRECTORY\s*=\s*'(?:[^'\\]|''|\\.)*'"""
 )
 _ENGINE = re.compile(r"""(?P<kept>'(?:[^'\\]|''|\\.)*')|(?P<engine>\bENGINE=\w+)| ROW_FORMAT=FIXED\b""")

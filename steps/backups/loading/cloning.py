@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 import time
 
-from steps.backups.catalog.listing import finished_backups, parse_time
+from steps.backups.catalog.listing import finished_backups
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.loading.rows import Target
 from steps.backups.loading.unlogged import purge_binary_logs
@@ -52,8 +52,8 @@ def can_start_alone(kube: Kube, cluster: str) -> bool:
     An existing cluster must have exactly one server. A new cluster must have no volumes left over from an earlier one,
     because deploy-cluster has to inspect all such volumes together.
     """
-    if existing := kube.find("innodbclusters", cluster):
-        return int(existing["spec"].get("instances", 1)) == 1
+    if existing := kube.find_cluster(cluster):
+        return existing.server_count == 1
     return not leftover_claims(kube, cluster, MOST_SERVERS)
 
 
@@ -81,10 +81,10 @@ class LoneServer:
 
     def _has_one_server(self) -> bool:
         try:
-            spec, pods = self._kube.cluster(self._cluster)["spec"], self._kube.servers(self._cluster)
+            resource, pods = self._kube.cluster(self._cluster), self._kube.servers(self._cluster)
         except Temporary:
             return False
-        return int(spec.get("instances", 1)) == len(pods) == 1 and not spec.get("readReplicas")
+        return resource.server_count == len(pods) == 1 and not resource.spec.get("readReplicas")
 
     def _has_recovery_point(self, bucket: Bucket) -> bool:
         """Return whether the cluster has both a binlog archive and a backup.
@@ -94,7 +94,7 @@ class LoneServer:
         resource = self._kube.cluster(self._cluster)
         if not may_be_on(self._kube, resource, BINLOGS_LABEL):
             return False
-        created = parse_time(resource["metadata"]["creationTimestamp"])
+        created = resource.created_at
         return any(backup.cluster == self._cluster and backup.begin >= created for backup in finished_backups(bucket))
 
 
@@ -104,13 +104,13 @@ def grow(kube: Kube, cluster: str, primary: Target, servers: int, load_seconds: 
     Raises:
         TimedOut: The servers did not join in time. Each is allowed `load_seconds` plus `JOIN_SECONDS`.
     """
-    spec = kube.cluster(cluster)["spec"]
-    instances, routers = int(spec.get("instances", 1)), int((spec.get("router") or {}).get("instances", 0))
+    resource = kube.cluster(cluster)
+    instances, routers = resource.server_count, resource.router_count
     if instances == 1 < servers:
         with primary.session() as connection:
             purge_binary_logs(connection)
         patch = {"spec": {"instances": (instances := servers)}}
-        gitops.announce(kube.patch("innodbclusters", cluster, patch), patch["spec"])
+        gitops.announce(kube.patch_cluster(cluster, patch), patch["spec"])
         log("cluster-changed", cluster=cluster, patch=patch)
 
     def unmet(snapshot: ClusterSnapshot) -> str:

@@ -13,14 +13,14 @@ from steps.backups.catalog.foreign_dumps import log_disabled_events
 from steps.backups.dumps.ddl_reader import statements
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.loading.rows import Target
-from steps.clients.mysql.connection import Connection, query, quoted, unquoted
+from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, unquoted
 from steps.cluster.restores.recovery import RecoveryState
 from steps.core.log import log
 
 _QUOTED = r"""`[^`]*`|"[^"]*"|'[^']*'"""
 _STATUS = re.compile(rf"""((?:/\*!\d+ )?CREATE (?:{_QUOTED}|[^`"'])*? ON COMPLETION (?:NOT )?PRESERVE )(\w+)""")
 """Matches SHOW CREATE EVENT output up to the event's status, which precedes the comment and the body."""
-_NAMES = re.compile(r"`(?:[^`]|``)*`")
+_NAMES = re.compile(QUOTED_NAME)
 _EVENTS = """
 SELECT event_schema, event_name, status, definer, character_set_client, collation_connection
 FROM information_schema.events ORDER BY 1, 2

@@ -21,16 +21,16 @@ from steps.backups.dumps.ddl_reader import Statement, create_table, statements
 from steps.backups.dumps.metadata import RestorePlan, TablePlan
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import Target
-from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement, unquoted
+from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, refuses_statement, unquoted
 from steps.core.log import log
 
-_KEY = re.compile(r"\s*(SPATIAL )?KEY (`(?:[^`]|``)*`) \((?:(`(?:[^`]|``)*`)|\()")
-_KEPT = re.compile(r"\s*(?:PRIMARY KEY|UNIQUE KEY `(?:[^`]|``)*`) \((`(?:[^`]|``)*`)")
+_KEY = re.compile(rf"\s*(SPATIAL )?KEY ({QUOTED_NAME}) \((?:({QUOTED_NAME})|\()")
+_KEPT = re.compile(rf"\s*(?:PRIMARY KEY|UNIQUE KEY {QUOTED_NAME}) \(({QUOTED_NAME})")
 _FOREIGN = re.compile(
-    r"\s*CONSTRAINT (`(?:[^`]|``)*`) FOREIGN KEY \((`(?:[^`]|``)*`).*? REFERENCES (?:(`(?:[^`]|``)*`)\.)?"
-    r"(`(?:[^`]|``)*`) \((`(?:[^`]|``)*`)"
+    rf"\s*CONSTRAINT ({QUOTED_NAME}) FOREIGN KEY \(({QUOTED_NAME}).*? REFERENCES (?:({QUOTED_NAME})\.)?"
+    rf"({QUOTED_NAME}) \(({QUOTED_NAME})"
 )
-_COLUMN = re.compile(r"\s*(`(?:[^`]|``)*`) .* AUTO_INCREMENT")
+_COLUMN = re.compile(rf"\s*({QUOTED_NAME}) .* AUTO_INCREMENT")
 
 ALTER_TIMEOUT_SECONDS = 24 * 3600.0
 """Timeout for adding the indexes of one table."""

@@ -8,7 +8,6 @@ from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from queue import Empty, SimpleQueue
-from typing import Any
 
 from steps.backups.dumps.metadata import ChunkFile, RestorePlan
 from steps.backups.dumps.source import Source
@@ -68,7 +67,7 @@ class Target:
     is_alone: IsAlone = never_alone
 
     @contextmanager
-    def session(self, patience: float = 900) -> Iterator[Any]:
+    def session(self, patience: float = 900) -> Iterator[Connection]:
         """Open a session for loading a dump. It uses UTC, skips foreign key checks and relaxes table requirements.
 
         Args:

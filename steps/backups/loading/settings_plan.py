@@ -9,8 +9,8 @@ from dataclasses import replace
 
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.dumps.source_settings import DEFAULTS, FULL_TEXT, INITIAL, LIMITS, RESULTS, TRANSACTION_LIMIT
-from steps.clients.kube.api import Object
 from steps.clients.mysql.option_file import same_value, settings_of
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import my_cnf
 from steps.core.errors import Refused
 
@@ -97,7 +97,7 @@ def may_need_lenient_mode(plan: RestorePlan, *, replay: bool) -> bool:
     )
 
 
-def settings_to_deploy(plan: RestorePlan, given: str, existing: Object | None, *, replay: bool) -> str:
+def settings_to_deploy(plan: RestorePlan, given: str, existing: Cluster | None, *, replay: bool) -> str:
     """Return the `mycnf` parameter to pass to deploy-cluster.
 
     The backup's settings are added only for a new cluster, because deploy-cluster refuses to change the `mycnf` of an
@@ -106,7 +106,7 @@ def settings_to_deploy(plan: RestorePlan, given: str, existing: Object | None, *
     if existing is None:
         return new_cluster_settings(plan, given, replay=replay)
     with suppress(Refused):
-        if my_cnf(new_cluster_settings(plan, given, replay=replay)) == existing["spec"].get("mycnf"):
+        if my_cnf(new_cluster_settings(plan, given, replay=replay)) == existing.spec.get("mycnf"):
             return ""  # An earlier run already created the cluster with the backup's settings.
     return given
 

@@ -12,8 +12,8 @@ from typing import Any
 from steps.backups.dumps.metadata import NEVER_RESTORED
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.stored_request import ANNOTATION, CHOSEN, RECOVERY, Parameters, decode, parameters_of
-from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.cluster.resource import Cluster
 from steps.cluster.restores.scope import ExistingObjects, read_existing_objects
 from steps.cluster.restores.state import (
     DAMAGED,
@@ -62,10 +62,9 @@ class UnfinishedRestore:
     def is_resumable(self) -> bool:
         return not self.record or self.record.phase not in (DAMAGED, DISCARDING)
 
-    def advice(self, resource: Object) -> str:
+    def advice(self, resource: Cluster) -> str:
         """Return the commands that finish and abandon the restore."""
-        metadata = resource["metadata"]
-        start = ["tiphys", "submit", "restore", "-n", metadata["namespace"], "-p", f"cluster={metadata['name']}"]
+        start = ["tiphys", "submit", "restore", "-n", resource.namespace, "-p", f"cluster={resource.name}"]
         start += ["-p", f"backup={self.backup}"]
         rest = {
             name: value for name, value in self.parameters.items() if name not in ("backup", "from-cluster", CHOSEN)
@@ -80,15 +79,18 @@ class UnfinishedRestore:
         return f"To finish it, run `{finish}`. {abandon}"
 
 
-def read_unfinished(connection: Connection, resource: Object) -> list[UnfinishedRestore]:
+def read_unfinished(connection: Connection, resource: Cluster) -> list[UnfinishedRestore]:
     """Return a cluster's unfinished restores, newest first.
 
     The loads of recover-table are not included, because its own cleanup finishes or removes them.
     """
-    there, annotations = read_existing_objects(connection), resource["metadata"].get("annotations") or {}
+    existing = read_existing_objects(connection)
+    annotations = resource.annotations
 
     def read(table: str, columns: str) -> list[tuple[Any, ...]]:
-        return query(connection, f"SELECT {columns} FROM {SCHEMA}.{table}") if (SCHEMA, table) in there.tables else []
+        return (
+            query(connection, f"SELECT {columns} FROM {SCHEMA}.{table}") if (SCHEMA, table) in existing.tables else []
+        )
 
     stored = {key: decode(text) for key, text in read("restore_parameters", "restore_id, parameters")}
     recoveries = dict(read("recovery", "state->>'$.backup', state->>'$.done' = 'true'"))
@@ -100,13 +102,13 @@ def read_unfinished(connection: Connection, resource: Object) -> list[Unfinished
         if not done:
             return [UnfinishedRestore(backup, stored.get(RECOVERY) or {"until": "TARGET"})]
     records = read_restores(connection)
-    if CHOSEN in created and not there.schemas - set(NEVER_RESTORED) and not records:
+    if CHOSEN in created and not existing.schemas - set(NEVER_RESTORED) and not records:
         return [UnfinishedRestore(created[CHOSEN], created)]
     found = []
     for record in records:
         if record.phase not in ENDED_PHASES and "/" not in record.workflow:
             parameters = stored.get(record.id) or _inferred(record)
-            partial_data = _has_partial_data(record, there) or ("create" in parameters and CHOSEN in created)
+            partial_data = _has_partial_data(record, existing) or ("create" in parameters and CHOSEN in created)
             found.append(UnfinishedRestore(parameters.get(CHOSEN, record.backup), parameters, partial_data, record))
     return found
 
@@ -132,7 +134,9 @@ def _has_partial_data(record: Restore, there: ExistingObjects) -> bool:
     return bool(record.scope.conflicts(there)) or record.phase in ("aside", ROLLING_BACK)
 
 
-def refuse_unfinished_restore(topology: Topology, credentials: Credentials, resource: Object, server: str = "") -> None:
+def refuse_unfinished_restore(
+    topology: Topology, credentials: Credentials, resource: Cluster, server: str = ""
+) -> None:
     """Check that no unfinished restore has left partial data in a cluster that is about to be backed up.
 
     Args:

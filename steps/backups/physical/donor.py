@@ -22,6 +22,16 @@ from steps.backups.physical.playback import Playback
 from steps.backups.physical.protocol import CloneError, Link, Locator, Request, Response, Stage
 from steps.backups.physical.stored import PARAMETERS, PhysicalBackup
 from steps.clients.mysql.connection import Credentials
+from steps.clients.mysql.server_session import (
+    COM_QUERY,
+    COM_QUIT,
+    LOGIN_SECONDS,
+    OK_PACKET,
+    ServerSession,
+    error_packet,
+    result_set,
+    tls_context,
+)
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 
@@ -32,8 +42,6 @@ IDLE_SECONDS = 3600.0
 Networks = Collection[IPv4Network | IPv6Network]
 
 _HOST_NOT_ALLOWED, _INTERNAL_ERROR = 1130, 1815
-_COM_QUIT, _COM_QUERY = b"\x01", b"\x03"
-_OK, _EOF = b"\0\0\0\2\0\0\0", b"\xfe\0\0\2\0"
 _PLUGIN_COLUMNS = ("Name", "Status", "Type", "Library", "License")
 
 
@@ -60,7 +68,7 @@ class Donor(ThreadingTCPServer):
         self.allowed, self.refused = allowed, set[str]()
         self.backup, self.credentials, self.total = backup, credentials, backup.data_bytes
         self.parameters = [bytes(item) for frame in backup.frames(PARAMETERS) for item in protocol.payloads(frame)]
-        self.version, self.tls = backup.recording.settings["version"], source_server._tls_context()
+        self.version, self.tls = backup.recording.settings["version"], tls_context()
         self.completed = self.recipient_error = 0
         self.failure: Exception | None = None
         self.playbacks: dict[int, Playback] = {}
@@ -142,43 +150,31 @@ def serve(
             donor.disconnect()
 
 
-class _Session(source_server._Session):
-    """A client's connection to the donor. It inherits the login handshake from the server that serves binlogs."""
+class _Session(ServerSession):
+    """A client's connection to the donor."""
 
-    server: Donor  # type: ignore[assignment]
+    server: Donor
 
     def handle(self) -> None:
-        self._sequence, self._output = 0, bytearray()
-        self.request.settimeout(source_server.LOGIN_SECONDS)
-        self.request.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # Ignore connection errors, because the recipient either reconnects or reports the error itself.
         with suppress(OSError, CloneError):
             if not self.server.admits(address := self.client_address[0]):
-                return self._send(
-                    source_server._error(_HOST_NOT_ALLOWED, f"Host '{address}' may not clone this backup")
-                )
-            if not self._log_in():
-                return self._send(source_server._error(1045, "Access denied"))
+                return self.send(error_packet(_HOST_NOT_ALLOWED, f"Host '{address}' may not clone this backup"))
+            if not self.log_in(self.server.version, self.server.tls, self.server.credentials):
+                return self.send(error_packet(1045, "Access denied"))
             self.request.settimeout(IDLE_SECONDS)
-            while (command := self._receive())[:1] not in (b"", _COM_QUIT) and not self.server.is_closed:
+            while (command := self.receive()) and command[0] != COM_QUIT and not self.server.is_closed:
                 if command[0] == protocol.COM_CLONE:
-                    self._send(_OK)
+                    self.send(OK_PACKET)
                     self._clone()
-                    self._sequence = 1
-                is_plugins = command.lower().startswith(_COM_QUERY + b"show plugins")
-                self._send(*(self._plugins() if is_plugins else [_OK]))
+                    self.sequence = 1
+                is_plugins = command[0] == COM_QUERY and command[1:].lower().startswith(b"show plugins")
+                self.send(*(self._plugins() if is_plugins else [OK_PACKET]))
 
     def _plugins(self) -> list[bytes]:
         """Return the result set of SHOW PLUGINS, which Oracle's operator runs to check a donor."""
-
-        def text(value: str | None) -> bytes:
-            return b"\xfb" if value is None else bytes([len(value.encode())]) + value.encode()
-
-        details = b"\0\x0c" + struct.pack("<HIBHBxx", 255, 1024, 0xFD, 0, 0)
-        columns = [b"\3def\0\0\0" + text(name) + details for name in _PLUGIN_COLUMNS]
         plugins = self.server.backup.recording.plugins.items()
-        rows = [b"".join(map(text, (name, "ACTIVE", "", library or None, "GPL"))) for name, library in plugins]
-        return [bytes([len(columns)]), *columns, _EOF, *rows, _EOF]
+        return result_set(_PLUGIN_COLUMNS, [(name, "ACTIVE", "", library or None, "GPL") for name, library in plugins])
 
     def _clone(self) -> None:
         assert isinstance(self.request, ssl.SSLSocket)
@@ -209,7 +205,7 @@ class _Session(source_server._Session):
 
     def _end_politely(self, link: Link) -> None:
         """Wait for the recipient's EXIT request. Closing the connection sooner could discard the error sent to it."""
-        self.request.settimeout(source_server.LOGIN_SECONDS)
+        self.request.settimeout(LOGIN_SECONDS)
         while link.receive()[0] != Request.EXIT:
             link.send(bytes([Response.COMPLETE]))
         link.send(bytes([Response.COMPLETE]))

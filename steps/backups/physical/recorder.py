@@ -12,7 +12,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from itertools import count
-from typing import Any, Protocol
+from typing import Protocol
 
 import zstandard
 
@@ -84,7 +84,7 @@ class Recorder:
 
     def __init__(
         self,
-        dial: Callable[[], AbstractContextManager[Any]],
+        dial: Callable[[], AbstractContextManager[Connection]],
         store: Store,
         connections: int,
         advance: Callable[[int, int], None],

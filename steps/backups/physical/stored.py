@@ -1,4 +1,4 @@
-"""The stored format of a physical backup, which docs/physical-backups.md describes.
+"""The stored format of a physical backup, which docs/formats.md describes.
 
 Each object is an encrypted zstd stream of clone packets. A skippable zstd frame precedes each compressed frame and
 gives that frame's clone chunk number and length, so that a reader can skip a chunk without decompressing it.

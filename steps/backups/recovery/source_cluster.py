@@ -13,9 +13,9 @@ from steps.backups.binlogs.lineage import why_not_following
 from steps.backups.binlogs.members import read_logs
 from steps.backups.catalog.listing import Backup
 from steps.backups.status.binlogs import binlog_status
-from steps.clients.kube.api import Object
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
+from steps.cluster.resource import Cluster
 from steps.cluster.topology import server_addresses
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -23,12 +23,12 @@ from steps.core.log import log
 LAG_TOLERANCE = timedelta(seconds=20)
 
 
-def find_source(kube: Kube | None, backup: Backup) -> Object | None:
+def find_source(kube: Kube | None, backup: Backup) -> Cluster | None:
     """Return the InnoDBCluster with the same name as the backup's source, or None if this namespace has none."""
-    return kube.find("innodbclusters", backup.cluster) if kube and kube.namespace == backup.namespace else None
+    return kube.find_cluster(backup.cluster) if kube and kube.namespace == backup.namespace else None
 
 
-def check_not_forked(kube: Kube, source: Object, extent: Extent, backups: Sequence[Backup]) -> None:
+def check_not_forked(kube: Kube, source: Cluster, extent: Extent, backups: Sequence[Backup]) -> None:
     """Check that the source cluster has not diverged from its binlog archive.
 
     The archiver may not have recorded a recent divergence yet. The check is skipped if the source is unreachable.

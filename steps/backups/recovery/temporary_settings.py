@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from steps.backups.binlogs.replay.channel import executed, remove_channel
 from steps.backups.dumps.source_settings import read_variables
@@ -99,7 +99,7 @@ def _catches_up(connection: Connection, gtids: str) -> bool:
     return False
 
 
-def on_members(target: Target, work: Callable[[Any], T]) -> list[T]:
+def on_members(target: Target, work: Callable[[Connection], T]) -> list[T]:
     """Call `work` with a connection to each member, ending with the primary. Unreachable secondaries are skipped."""
     results = []
     for host in (*target.others, target.host):

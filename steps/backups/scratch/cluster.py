@@ -33,11 +33,12 @@ from steps.clients.kube.owner import owner_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
 from steps.cluster import client
-from steps.cluster.client import CLUSTER_LABEL, Kube
+from steps.cluster.client import CLUSTER_LABEL, CLUSTERS, Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import journal
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.operator.old_volumes import MOST_SERVERS
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import (
     DRILLS_LABEL,
     ENVIRONMENT_LABEL,
@@ -148,22 +149,19 @@ def _name_suffix(workflow: str) -> str:
     return f"-{hashlib.sha256(workflow.encode()).hexdigest()[:6]}"
 
 
-def _is_scratch_of(cluster: Object, workflow: str) -> bool:
+def _is_scratch_of(cluster: Cluster, workflow: str) -> bool:
     """Return whether a cluster is a workflow's scratch cluster. Both its label and its name must match."""
-    metadata = cluster["metadata"]
-    return (metadata.get("labels") or {}).get(LABEL) == workflow and str(metadata["name"]).endswith(
-        _name_suffix(workflow)
-    )
+    return cluster.labels.get(LABEL) == workflow and cluster.name.endswith(_name_suffix(workflow))
 
 
 def scratch_cluster(
     name: str,
     workflow: str,
-    source: Object | None,
+    source: Cluster | None,
     owner: Object | None,
     order: VerificationRequest,
     stored: SourceSpec | None = None,
-) -> Object:
+) -> Cluster:
     """Build the InnoDBCluster resource for a scratch cluster.
 
     Args:
@@ -190,10 +188,10 @@ def scratch_cluster(
     metadata["annotations"] = {REQUESTED: now()}
     if owner:
         metadata["ownerReferences"] = [owner]
-    return resource
+    return Cluster(resource)
 
 
-def create_or_resume(kube: Kube, order: VerificationRequest, workflow: str) -> Object:
+def create_or_resume(kube: Kube, order: VerificationRequest, workflow: str) -> Cluster:
     """Create the scratch cluster, or return the one that an earlier attempt of this workflow created.
 
     Raises:
@@ -201,9 +199,9 @@ def create_or_resume(kube: Kube, order: VerificationRequest, workflow: str) -> O
         BadParameters: The cleanup journal does not exist.
     """
     name = order.scratch
-    found = kube.find("innodbclusters", name)
+    found = kube.find_cluster(name)
     if found is not None:
-        if (found["metadata"].get("labels") or {}).get(LABEL) != workflow or found["metadata"].get("deletionTimestamp"):
+        if found.labels.get(LABEL) != workflow or found.is_being_deleted:
             raise Refused(
                 f"InnoDBCluster {name} is not this run's scratch cluster, or is being deleted. Start a new "
                 "verification."
@@ -214,12 +212,12 @@ def create_or_resume(kube: Kube, order: VerificationRequest, workflow: str) -> O
     if kube.find("secrets", secret_name(name)) is None:
         kube.create("secrets", secret)
     fit_quota(kube, resource)
-    resource = kube.create("innodbclusters", resource)
-    log("scratch-cluster-created", cluster=name, servers=order.servers, version=resource["spec"].get("version", ""))
+    resource = Cluster(kube.create(CLUSTERS, resource))
+    log("scratch-cluster-created", cluster=name, servers=order.servers, version=resource.version)
     return resource
 
 
-def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[Object, Object]:
+def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[Cluster, Object]:
     """Record the scratch cluster in the cleanup journal, and return the InnoDBCluster and Secret to create."""
     name = order.scratch
     # Do not overwrite a cleanup journal entry that another runbook in this workflow has written.
@@ -227,7 +225,7 @@ def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[
     if (entry := journal.find(kube, workflow)) is None or entry.lock.fault == NAME:
         journal.add(kube, name, ClusterLock(workflow, NAME, now()))
     owner = owner_of(kube, workflow)
-    source = kube.find("innodbclusters", order.cluster)
+    source = kube.find_cluster(order.cluster)
     stored = (
         None if source else source_from_backup(kube, order.cluster_spec, order.backup, authenticated=order.encrypted)
     )
@@ -240,8 +238,8 @@ def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[
     return resource, secret
 
 
-def is_scratch(cluster: Object) -> bool:
-    return LABEL in (cluster["metadata"].get("labels") or {})
+def is_scratch(cluster: Cluster) -> bool:
+    return LABEL in cluster.labels
 
 
 def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS) -> bool:
@@ -255,12 +253,12 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
     Raises:
         Temporary: A timeout expired. Calling this again continues the removal.
     """
-    found = kube.find("innodbclusters", name)
+    found = kube.find_cluster(name)
     if found is not None and not _is_scratch_of(found, workflow):
         log("scratch-cluster-skipped", cluster=name, why=f"it is not the scratch cluster of {workflow}")
         return False
-    if found is not None and not found["metadata"].get("deletionTimestamp"):
-        kube.delete("innodbclusters", name, uid=str(found["metadata"]["uid"]))
+    if found is not None and not found.is_being_deleted:
+        kube.delete(CLUSTERS, name, uid=found.uid)
         log("scratch-cluster-deletion-started", cluster=name)
     # Wait for the server pods to stop before deleting their volumes, or the volumes would be recreated.
     for elapsed in polling.poll(math.inf, interval=0.5):
@@ -280,7 +278,7 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
     retry_on_conflict(
         lambda: _remove_finalizer(kube, name), f"The finalizer of scratch cluster {name} could not be removed"
     )
-    if not any(kube.find("innodbclusters", name) is None for _ in polling.poll(seconds, interval=0.5)):
+    if not any(kube.find_cluster(name) is None for _ in polling.poll(seconds, interval=0.5)):
         raise Temporary(f"Scratch cluster {name} is being deleted, but the operator has not removed its finalizers yet")
     log("scratch-cluster-removed", cluster=name, volumes=len(claims), there_was_one=found is not None)
     return found is not None or bool(claims)
@@ -288,11 +286,11 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
 
 def _remove_finalizer(kube: Kube, name: str) -> None:
     """Remove the finalizer that Tiphys 0.1.0 and earlier added to scratch clusters. Nothing else removes it."""
-    found = kube.find("innodbclusters", name)
+    found = kube.find_cluster(name)
     finalizers = (found or {"metadata": {}})["metadata"].get("finalizers") or []
     if found is not None and OLD_FINALIZER in finalizers:
         patch = {"metadata": {"finalizers": [finalizer for finalizer in finalizers if finalizer != OLD_FINALIZER]}}
-        kube.patch("innodbclusters", name, patch, resource_version=str(found["metadata"]["resourceVersion"]))
+        kube.patch_cluster(name, patch, resource_version=found.resource_version)
 
 
 def _belongs(claim: Object, cluster: str) -> bool:
@@ -308,7 +306,7 @@ def _delete(kube: Kube, resource: str, name: str) -> None:
         log("object-missing", what=f"{resource}/{name}")
 
 
-def orphans(clusters: Collection[Object], phases: Mapping[str, str], over: Collection[str]) -> list[tuple[str, str]]:
+def orphans(clusters: Collection[Cluster], phases: Mapping[str, str], over: Collection[str]) -> list[tuple[str, str]]:
     """Return the name and workflow of each scratch cluster whose workflow has ended or no longer exists.
 
     Args:
@@ -318,9 +316,9 @@ def orphans(clusters: Collection[Object], phases: Mapping[str, str], over: Colle
     """
     found = []
     for cluster in clusters:
-        workflow = (cluster["metadata"].get("labels") or {}).get(LABEL)
+        workflow = cluster.labels.get(LABEL)
         if workflow is None or not _is_scratch_of(cluster, workflow):
             continue
         if workflow not in phases or phases[workflow] in over:
-            found.append((str(cluster["metadata"]["name"]), str(workflow)))
+            found.append((cluster.name, workflow))
     return found

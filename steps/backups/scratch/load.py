@@ -73,8 +73,8 @@ def provide_server(
         clone_scratch(kube, order, workflow or order.run)
         return 0
     if workflow:
-        found = kube.find("innodbclusters", order.scratch)
-        if found and (found.get("status") or {}).get("createTime"):
+        found = kube.find_cluster(order.scratch)
+        if found and found.is_initialized:
             # Bring back any server that restarted during a binlog replay, because it does not become ONLINE by itself.
             wait_for_servers(kube, order.scratch, root_credentials(kube, found))
         start_scratch(kube, order, workflow)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
@@ -16,7 +17,7 @@ from steps.core.errors import StepError
 
 if TYPE_CHECKING:
     from steps.backups.catalog.listing import Catalog
-    from steps.clients.kube.api import Object
+    from steps.cluster.resource import Cluster
 
 BACKUP_DUE = timedelta(hours=BACKUP_DUE_HOURS)
 """Default of `BackupStatus.limit`. If the newest backup is older than this, a nightly backup was missed."""
@@ -60,13 +61,12 @@ class BackupStatus:
     at: datetime = field(default_factory=lambda: datetime.now(UTC), compare=False)
 
 
-def read_backups(clusters: Sequence[Object]) -> Catalog | str:
+def read_backups(clusters: Sequence[Cluster]) -> Catalog | str:
     """Return the backup catalog, or the reason why it is unavailable.
 
     S3 is read only if at least one cluster has scheduled backups or binlog archiving enabled.
     """
-    labels = [item["metadata"].get("labels") or {} for item in clusters]
-    if not any("on" in (item.get(BACKUPS_LABEL), item.get(BINLOGS_LABEL)) for item in labels):
+    if not any("on" in (item.labels.get(BACKUPS_LABEL), item.labels.get(BINLOGS_LABEL)) for item in clusters):
         return "no cluster has scheduled backups or binlog archiving enabled"
     return catalog_or_error()
 
@@ -79,26 +79,21 @@ def catalog_or_error() -> Catalog | str:
     if not os.environ.get("S3_BUCKET"):
         return "no bucket is configured in the Secret tiphys-s3"
     try:
-        bucket = Bucket.from_environment(connections=32)
-        try:
+        with closing(Bucket.from_environment(connections=32)) as bucket:
             return read_catalog(bucket, leftovers=False)
-        finally:
-            bucket.close()
     except StepError as error:
         return str(error)
 
 
-def backup_status(cluster: Object, catalog: Catalog | str, limit: timedelta = BACKUP_DUE) -> BackupStatus:
+def backup_status(cluster: Cluster, catalog: Catalog | str, limit: timedelta = BACKUP_DUE) -> BackupStatus:
     """Return the backup status of an InnoDBCluster, given the result of :func:`read_backups`."""
-    meta = cluster["metadata"]
-    labels = meta.get("labels") or {}
+    labels = cluster.labels
     now = datetime.now(UTC) if isinstance(catalog, str) else catalog.at
-    created = str(meta.get("creationTimestamp") or "")
-    age = now - datetime.fromisoformat(created) if created else timedelta(0)
+    age = now - cluster.created_at if cluster["metadata"].get("creationTimestamp") else timedelta(0)
     backups, production = labels.get(BACKUPS_LABEL) == "on", is_production(labels)
     if isinstance(catalog, str):
         return BackupStatus(backups, production, age, error=catalog, limit=limit, at=now)
-    own_backups = catalog.latest(str(meta["name"]), str(meta["namespace"]), physical=True)
+    own_backups = catalog.latest(cluster.name, cluster.namespace, physical=True)
     usable = next((backup for backup in own_backups if backup.verdict != "FAIL"), None)
     pass_times = [backup.verification.at for backup in own_backups if backup.verification and backup.verdict == "PASS"]
     return BackupStatus(

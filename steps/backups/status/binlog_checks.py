@@ -11,10 +11,10 @@ from steps.backups.binlogs.archive.documents import iso
 from steps.backups.catalog.listing import Catalog
 from steps.backups.status.backups import BackupStatus
 from steps.backups.status.binlogs import GRACE, BinlogStatus, read_binlog_status
-from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, first
 from steps.cluster.health.servers import Server
+from steps.cluster.resource import Cluster
 from steps.cluster.restores.recovery import CHANNEL
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
 from steps.core.errors import StepError
@@ -37,9 +37,9 @@ class Archiving:
     error: str = ""
 
 
-def read_archiving(cluster: Object, catalog: Catalog | str) -> Archiving:
+def read_archiving(cluster: Cluster, catalog: Catalog | str) -> Archiving:
     """Read the state of a cluster's binlog archive. `catalog` is the backup catalog, or the error from reading it."""
-    archiving = Archiving((cluster["metadata"].get("labels") or {}).get(BINLOGS_LABEL) == "on")
+    archiving = Archiving(cluster.labels.get(BINLOGS_LABEL) == "on")
     if not archiving.enabled:
         return archiving
     if isinstance(catalog, str):

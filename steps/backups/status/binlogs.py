@@ -9,9 +9,9 @@ from datetime import datetime, timedelta
 from steps.backups.binlogs.archive.documents import Fork, Gap
 from steps.backups.binlogs.archive.layout import Extent, archives_of
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
-from steps.backups.catalog.listing import FAIL, Backup, parse_time
-from steps.clients.kube.api import Object
+from steps.backups.catalog.listing import FAIL, Backup
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.resource import Cluster
 
 GRACE = timedelta(minutes=2)
 """Margin added to a binlog archive's maximum lag, so that the schedule has time to restart the archiver."""
@@ -68,16 +68,14 @@ class BinlogStatus:
 
 
 def read_binlog_status(
-    bucket: Bucket, cluster: Object, backups: Sequence[Backup], now: datetime
+    bucket: Bucket, cluster: Cluster, backups: Sequence[Backup], now: datetime
 ) -> BinlogStatus | None:
     """Return the state of a cluster's binlog archive, or None if it has no archive.
 
     Archives of earlier clusters with the same name are ignored.
     """
-    metadata = cluster["metadata"]
-    created = parse_time(metadata["creationTimestamp"])
-    archives = archives_of(bucket, metadata["namespace"], metadata["name"])
-    own = [archive for archive in archives if archive.history.is_of_cluster(created)]
+    archives = archives_of(bucket, cluster.namespace, cluster.name)
+    own = [archive for archive in archives if archive.history.is_of_cluster(cluster.created_at)]
     extents = [archive.extent() for archive in [item for item in own if not item.history.ended_by] or own[:1]]
     return binlog_status(max(extents, key=lambda item: item.complete_until), backups, now) if extents else None
 

@@ -20,10 +20,10 @@ from steps.backups.dumps.table_definition import read_exact_definition
 from steps.backups.swap.catalog import CHECK, FOREIGN_KEY, Attached
 from steps.backups.swap.displaced_tables import Move
 from steps.backups.swap.staging import ForeignKey, Name, TemporaryNames, foreign_keys, live_name, qualified
-from steps.clients.mysql.connection import Connection, query, quoted, unquoted
+from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, unquoted
 from steps.core.errors import Refused
 
-_CHECK = re.compile(r"^\s*CONSTRAINT (`(?:[^`]|``)*`) CHECK (\(.*\))( /\*!\d+ NOT ENFORCED \*/)?,?$", re.MULTILINE)
+_CHECK = re.compile(rf"^\s*CONSTRAINT ({QUOTED_NAME}) CHECK (\(.*\))( /\*!\d+ NOT ENFORCED \*/)?,?$", re.MULTILINE)
 _COUNTER = re.compile(r"\bENGINE=\w+ AUTO_INCREMENT=(\d+)")
 _BITS = {"tinyint": 8, "smallint": 16, "mediumint": 24, "int": 32, "bigint": 64}
 

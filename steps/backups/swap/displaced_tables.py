@@ -29,14 +29,14 @@ from steps.backups.dumps.server_schema import read_libraries
 from steps.backups.loading import objects as load_objects
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.rows import Target
-from steps.clients.mysql.connection import Connection, query, quoted
+from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted
 from steps.cluster.restores.scope import ExistingObjects, Scope, displaced_schema_name
 from steps.cluster.restores.state import ROLLED_BACK, SCHEMA, Restore
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 
 _CREATE = re.compile(r"CREATE\s+(?:DATABASE|SCHEMA)\s+(?:/\*!\d+ IF NOT EXISTS\*/\s*|IF NOT EXISTS\s+)?", re.IGNORECASE)
-_NAME = re.compile(r"`(?:[^`]|``)*`")
+_NAME = re.compile(QUOTED_NAME)
 
 
 class Move(NamedTuple):

@@ -14,7 +14,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import Any
 
 from steps.backups.dumps.coverage import COMPLETE
 from steps.backups.dumps.metadata import RestorePlan
@@ -48,7 +47,7 @@ class Swap:
 
     def __init__(
         self,
-        state_connection: Any,
+        state_connection: Connection,
         restore: Restore,
         plan: RestorePlan,
         triggers: list[Trigger],

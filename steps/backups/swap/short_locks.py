@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from steps.backups.loading.rows import Target
 from steps.backups.swap.staging import Name, qualified
@@ -37,7 +37,7 @@ class TryAgain(Exception):
     """Raised by the `work` callback of `with_short_locks` to request a retry in a new session."""
 
 
-def with_short_locks(target: Target, schemas: Collection[str], work: Callable[[Any], Result]) -> Result:
+def with_short_locks(target: Target, schemas: Collection[str], work: Callable[[Connection], Result]) -> Result:
     """Call `work` in a new session, and retry whenever it times out waiting for a lock.
 
     `work` can be interrupted after any statement, so it must be safe to call again.

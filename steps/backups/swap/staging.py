@@ -10,13 +10,13 @@ from dataclasses import dataclass, replace
 from steps.backups.dumps.ddl_reader import CREATE_SCHEMA, create_table, statements
 from steps.backups.dumps.metadata import RestorePlan, SchemaPlan, TablePlan, ViewPlan
 from steps.backups.swap.displaced_tables import with_schema_name
-from steps.clients.mysql.connection import quoted, unquoted
+from steps.clients.mysql.connection import QUOTED_NAME, quoted, unquoted
 from steps.cluster.restores.state import Restore
 
 Name = tuple[str, str]
 """A schema name and the name of an object in that schema."""
 
-_NAME = r"`(?:[^`]|``)*`"
+_NAME = QUOTED_NAME
 _FOREIGN_KEY = re.compile(
     rf",\n\s*CONSTRAINT (?P<name>{_NAME}) FOREIGN KEY \((?P<columns>(?:{_NAME}|[, ])+)\)"
     rf" REFERENCES (?:(?P<schema>{_NAME})\.)?(?P<table>{_NAME}) \((?P<parent_columns>(?:{_NAME}|[, ])+)\)"

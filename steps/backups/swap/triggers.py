@@ -20,10 +20,10 @@ from steps.backups.loading.rows import SQL_MODE
 from steps.backups.swap.catalog import TRIGGER, Attached
 from steps.backups.swap.displaced_tables import Move
 from steps.backups.swap.staging import Name, TemporaryNames, create_schema_statement, live_name, qualified
-from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
+from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, refuses_statement
 from steps.core.errors import StepError
 
-_NAME = r"""(?:`(?:[^`]|``)*`|"(?:[^"]|"")*"|[\w$]+)"""
+_NAME = rf"""(?:{QUOTED_NAME}|"(?:[^"]|"")*"|[\w$]+)"""
 _CREATE = re.compile(
     rf"(?P<head>CREATE\s+(?:DEFINER\s*=\s*{_NAME}@{_NAME}\s+)?TRIGGER)\s+(?:{_NAME}\.)?(?P<name>{_NAME})\s+"
     rf"(?P<event>\w+\s+\w+)\s+ON\s+(?:{_NAME}\.)?(?P<table>{_NAME})\s+FOR\s+EACH\s+ROW\b\s*(?P<body>.*)",

@@ -10,6 +10,7 @@ from steps.backups.binlogs.impact.script import OMIT, Rewrite
 from steps.backups.binlogs.statements.definition import Definition, create_definition
 from steps.backups.binlogs.statements.statement import Statement
 from steps.clients.mysql.tokens import Name, Token, replace_tokens
+from steps.cluster.operator.names import METADATA
 
 _FUNCTIONS_WITH_FROM = ("EXTRACT", "TRIM", "SUBSTRING", "SUBSTR")
 """Functions whose argument list can contain the keyword FROM."""
@@ -230,4 +231,4 @@ def _words(tokens: list[Token]) -> list[str]:
 
 
 def _is_system(name: Name) -> bool:
-    return name.schema.lower() in ("information_schema", "performance_schema", "sys", "mysql_innodb_cluster_metadata")
+    return name.schema.lower() in ("information_schema", "performance_schema", "sys", METADATA)

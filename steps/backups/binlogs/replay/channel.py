@@ -104,7 +104,7 @@ def remove_channel(connection: Connection) -> None:
 
 @contextmanager
 def _channel(host: str, credentials: Credentials, source: SourceServer) -> Iterator[None]:
-    def connect() -> Any:
+    def connect() -> Connection:
         return session(host, SERVER_PORT, credentials, what="the primary", read_timeout=STATEMENT_SECONDS)
 
     try:

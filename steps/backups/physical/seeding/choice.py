@@ -11,12 +11,12 @@ from steps.backups.like import read_source, sized_like
 from steps.backups.physical.seeding.requirements import mycnf_of, refusal, version_of
 from steps.backups.physical.seeding.seed import obstacles, seeded_from
 from steps.backups.physical.stored import PhysicalBackup
-from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.copy import copy_of, spec_for
 from steps.cluster.spec.innodbcluster import ClusterRequest, my_cnf, new_cluster
-from steps.cluster.spec.source import SourceSpec, lookup
+from steps.cluster.spec.source import SourceSpec
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
 
@@ -28,12 +28,12 @@ def open_backup(bucket: Bucket, name: str) -> PhysicalBackup:
     return PhysicalBackup(S3Source(bucket, backup_prefix(name)))
 
 
-def unfinished_backup(cluster: Object | None, workflow: str = "") -> str:
+def unfinished_backup(cluster: Cluster | None, workflow: str = "") -> str:
     """Return the name of the physical backup that is being restored into a cluster, or an empty string.
 
     If the restore has finished, the name is returned only if `workflow` is the run that finished it.
     """
-    finished_by = lookup(cluster, "metadata", "annotations", FINISHED_ANNOTATION) if cluster else None
+    finished_by = cluster.annotations.get(FINISHED_ANNOTATION) if cluster else None
     return seeded_from(cluster) if not finished_by or finished_by == workflow else ""
 
 
@@ -83,7 +83,7 @@ class NewCluster:
 
     def check(self, backup: Backup) -> None:
         """Raise StepError if the requested cluster cannot be created from this physical backup."""
-        reasons, existing = list(self.needs_dump), self.kube.find("innodbclusters", self.name)
+        reasons, existing = list(self.needs_dump), self.kube.find_cluster(self.name)
         if existing and unfinished_backup(existing) != backup.name:
             reasons.append(f"InnoDBCluster {self.name} already exists")
         if not (reasons or existing):
@@ -92,7 +92,7 @@ class NewCluster:
             resource = (
                 copy_of(source, self.name, wanted, my_cnf(wanted.mycnf)) if source else new_cluster(self.name, wanted)
             )
-            reasons = obstacles(self.kube, opened, resource)
+            reasons = obstacles(self.kube, opened, Cluster(resource))
         if reasons:
             raise refusal(backup.name, reasons)
 

@@ -32,10 +32,13 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import backoff_reason, name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
-from steps.cluster.client import Kube
+from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.accounts import revoke_foreign_access
+from steps.cluster.operator.names import CONFIGURED_CONDITION, admin_secret
 from steps.cluster.operator.old_volumes import MOST_SERVERS, leftover_claims
+from steps.cluster.policy.settings import SETTINGS
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import new_password, pod_name
 from steps.cluster.spec.quota import fit_quota
 from steps.cluster.spec.source import lookup
@@ -78,18 +81,18 @@ class HeldBackup(PhysicalBackup):
         yield from super().frames(name, skip)
 
 
-def seeded_from(cluster: Object | None) -> str:
+def seeded_from(cluster: Cluster | None) -> str:
     """Return the physical backup from which Tiphys created a cluster, or an empty string."""
-    return str(lookup(cluster, "metadata", "annotations", BACKUP_ANNOTATION) or "") if cluster else ""
+    return cluster.annotations.get(BACKUP_ANNOTATION, "") if cluster else ""
 
 
-def obstacles(kube: Kube, backup: PhysicalBackup, resource: Object) -> list[str]:
+def obstacles(kube: Kube, backup: PhysicalBackup, resource: Cluster) -> list[str]:
     """Return the reasons why a cluster cannot be created from a backup."""
-    name, secret = name_of(resource), resource["spec"]["secretName"]
-    reasons = spec_problems(backup.manifest, resource["spec"], node_architectures(kube))
+    name, secret = resource.name, resource.root_secret
+    reasons = spec_problems(backup.manifest, resource.spec, node_architectures(kube))
     if claims := leftover_claims(kube, name, MOST_SERVERS):
         reasons.append(f"PVC {', '.join(claims)} of an earlier cluster would be used instead (choose another name)")
-    if users := [name_of(each) for each in kube.all("innodbclusters") if each["spec"].get("secretName") == secret]:
+    if users := [each.name for each in kube.clusters() if each.spec.get("secretName") == secret]:
         reasons.append(f"Secret {secret} is in use by {', '.join(users)} (choose another name)")
     elif kube.find("secrets", secret) and kube.secret(secret).get("rootUser", "root") != backup.root_account().user:
         reasons.append(f"its administrator is {backup.root_account().user}, but Secret {secret} has another rootUser")
@@ -115,14 +118,15 @@ def seed(
         Refused: The cluster could not use the backup, or exists and was not created from it. Nothing was changed.
         StepError: The backup is damaged, or the server rejected it.
     """
-    manifest, cluster, secret = backup.manifest, kube.find("innodbclusters", name), None
+    manifest, cluster, secret = backup.manifest, kube.find_cluster(name), None
     if cluster is None:
-        cluster, secret = build()
+        resource, secret = build()
+        cluster = Cluster(resource)
         if reasons := obstacles(kube, backup, cluster):
             raise refusal(manifest.name, reasons)
-    elif seeded_from(cluster) != manifest.name or cluster["metadata"].get("deletionTimestamp"):
+    elif seeded_from(cluster) != manifest.name or cluster.is_being_deleted:
         raise refusal(manifest.name, [f"InnoDBCluster {name} exists, and is not an unfinished restore of it"])
-    elif "initDB" not in cluster["spec"]:
+    elif "initDB" not in cluster.spec:
         return log("cluster-unchanged", cluster=name)
     held, login = HeldBackup(backup), Credentials("root", new_password())
     with ExitStack() as stack:
@@ -132,11 +136,11 @@ def seed(
         if secret:
             cluster = _create(kube, backup, cluster, secret, clone)
         stack.enter_context(_donor_secret(kube, cluster, login))
-        kube.patch("innodbclusters", name, {"spec": {"initDB": {"clone": clone}}})
+        kube.patch_cluster(name, {"spec": {"initDB": {"clone": clone}}})
         log("clone-offered", backup=manifest.name, donor=f"{donor.host}:{donor.port}", bytes=donor.total)
         target = _wait_for_group(kube, name, held, donor, seconds)
     _take_over(kube, cluster, backup, target)
-    kube.patch("innodbclusters", name, {"spec": {"initDB": None}})
+    kube.patch_cluster(name, {"spec": {"initDB": None}})
 
 
 def _own_address() -> str:
@@ -181,7 +185,7 @@ def _patch_secret(kube: Kube, name: str, values: dict[str, str | None]) -> None:
     kube.patch("secrets", name, {"data": data})
 
 
-def _create(kube: Kube, backup: PhysicalBackup, resource: Object, secret: Object, clone: Object) -> Object:
+def _create(kube: Kube, backup: PhysicalBackup, resource: Cluster, secret: Object, clone: Object) -> Cluster:
     root, spec = backup.root_account(), resource["spec"]
     if kube.find("secrets", name_of(secret)) is None:
         kube.create("secrets", secret)
@@ -196,22 +200,21 @@ def _create(kube: Kube, backup: PhysicalBackup, resource: Object, secret: Object
     spec.update(instances=1, initDB={"clone": clone})
     resource["metadata"].setdefault("annotations", {})[BACKUP_ANNOTATION] = backup.manifest.name
     fit_quota(kube, resource)
-    created = kube.create("innodbclusters", resource)
-    log("cluster-created", cluster=name_of(resource), servers=1, backup=backup.manifest.name)
+    created = Cluster(kube.create(CLUSTERS, resource))
+    log("cluster-created", cluster=resource.name, servers=1, backup=backup.manifest.name)
     return created
 
 
 @contextmanager
-def _donor_secret(kube: Kube, cluster: Object, login: Credentials) -> Iterator[None]:
+def _donor_secret(kube: Kube, cluster: Cluster, login: Credentials) -> Iterator[None]:
     """Keep the donor's password in a Secret during the `with` block. The operator needs it to connect to the donor."""
-    name = f"{name_of(cluster)}-clone-donor"
-    owner = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "name": name_of(cluster)}
-    owner["uid"] = cluster["metadata"]["uid"]
+    name = f"{cluster.name}-clone-donor"
+    owner = cluster.owner_reference
     metadata = {"name": name, "labels": {"app.kubernetes.io/part-of": "tiphys"}, "ownerReferences": [owner]}
     if (found := kube.find("secrets", name)) is None:
         values = {"rootPassword": login.password}
         kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": values})
-    elif [each["uid"] for each in found["metadata"].get("ownerReferences", ())] == [owner["uid"]]:
+    elif [each["uid"] for each in found["metadata"].get("ownerReferences", ())] == [cluster.uid]:
         _patch_secret(kube, name, {"rootPassword": login.password})
     else:
         raise StepError(f"Secret {name} does not belong to this restore. Rename it, and run the restore again.")
@@ -277,7 +280,7 @@ def _advice(name: str, donor: Donor) -> str:
     if refused := sorted(donor.refused.copy()):
         advice += (
             f" The step refused connections from {', '.join(refused[:5])}. If a service mesh or NAT gives that address "
-            f"to the pod's connections, add it to {access.SETTING} in the ConfigMap tiphys-settings."
+            f"to the pod's connections, add it to {access.SETTING} in the ConfigMap {SETTINGS}."
         )
     return f"{advice} Then run it again."
 
@@ -296,7 +299,7 @@ def _advance(
     if not (address := server_addresses(pods).get(pod_name(name, 0))):
         reason = pods and (backoff_reason(pods[0]) or why_not_ready(pods[0]))
         return f"{pod_name(name, 0)}: {reason or 'has not started'}"
-    current, values = root_credentials(kube, cluster), kube.secret(cluster["spec"]["secretName"])
+    current, values = root_credentials(kube, cluster), kube.secret(cluster.root_secret)
     passwords = filter(None, [current.password, values.get(NEXT_PASSWORD), backup.root_account().password])
     logins = (replace(current, password=password) for password in dict.fromkeys(passwords))
     if (root := next((login for login in logins if recipient.accepts(address, login)), None)) is None:
@@ -306,7 +309,7 @@ def _advance(
             recipient.hold_back(connection)
             backup.released.set()
         recipient.undo_replica_role(connection)
-        if lookup(cluster, "status", "createTime"):
+        if cluster.is_initialized:
             return (
                 "the group has no primary" if query(connection, "SELECT @@read_only")[0][0] else Target(address, root)
             )
@@ -314,26 +317,26 @@ def _advance(
             return "the clone has not finished"
         recipient.remove_channels(connection)
         conditions = {each["type"]: each["status"] for each in lookup(pods[0], "status", "conditions") or ()}
-        if conditions.get("mysql.oracle.com/configured") == "True":
-            private = kube.secret(f"{name}-privsecrets")
+        if conditions.get(CONFIGURED_CONDITION) == "True":
+            private = kube.secret(admin_secret(name))
             operator = replace(root, user=private["clusterAdminUsername"], password=private["clusterAdminPassword"])
             if not recipient.accepts(address, operator):
                 recipient.admit_operator(connection, operator)
     return "the operator has not created the group yet"
 
 
-def _take_over(kube: Kube, cluster: Object, backup: PhysicalBackup, target: Target) -> None:
+def _take_over(kube: Kube, cluster: Cluster, backup: PhysicalBackup, target: Target) -> None:
     """Check the cloned GTIDs, remove the source's accounts and channels, and set the new cluster's root password."""
-    manifest, secret = backup.manifest, cluster["spec"]["secretName"]
+    manifest, secret = backup.manifest, cluster.root_secret
     with target.session() as connection:
         gtids = cloned_gtids(manifest, executed(connection))
         save_baseline(connection, manifest, gtids, target.credentials.user)
     recipient.remove_source_state(target, manifest)
-    revoke_foreign_access(kube, name_of(cluster), target.host, target.credentials, manifest.settings.operator_accounts)
+    revoke_foreign_access(kube, cluster.name, target.host, target.credentials, manifest.settings.operator_accounts)
     if manifest.settings.variables.get("partial_revokes") == "ON":
         allow_partial_revokes(target)
     values = kube.secret(secret)
     password = values.get(NEXT_PASSWORD) or values["rootPassword"]
     recipient.set_root_password(target, password)
     _patch_secret(kube, secret, {"rootPassword": password, NEXT_PASSWORD: None})
-    log("clone-restored", backup=manifest.name, cluster=name_of(cluster), gtid_executed=str(gtids))
+    log("clone-restored", backup=manifest.name, cluster=cluster.name, gtid_executed=str(gtids))
