@@ -14,12 +14,12 @@ from urllib.parse import urlsplit
 
 from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.dumps.layout import DONE, INSTANCE
-from steps.backups.dumps.mysqlbackup import PLURAL, MySQLBackupStatus
 from steps.backups.dumps.source import S3Source
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
+from steps.cluster.operator.mysqlbackup import PLURAL, MySQLBackupStatus
 from steps.cluster.resource import Cluster
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log

@@ -30,10 +30,11 @@ from steps.backups.catalog.verifications import (
     parse_time,
     read_verifications,
 )
-from steps.backups.dumps.layout import FOLDER, InvalidDump, backup_prefix, loads
+from steps.backups.dumps.layout import InvalidDump, backup_prefix, loads
 from steps.backups.dumps.source import S3Source
 from steps.clients.kube.installation import installation_id
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import CONCURRENCY, OpenUpload, list_objects, list_uploads, server_time
 from steps.clients.s3.retry import ObjectUnreadable, is_denied
 from steps.core.errors import BadParameters, StepError, Temporary

@@ -10,8 +10,7 @@ from steps.backups.dumps import ddl_writer
 from steps.backups.dumps.ddl_reader import CREATE_SCHEMA, Statement, statements
 from steps.backups.dumps.metadata import RestorePlan, SchemaPlan
 from steps.backups.dumps.row_reader import SESSION_SQL
-from steps.backups.loading.adapt_program import with_reads_sql_data
-from steps.backups.loading.adapt_table import for_target
+from steps.backups.loading.adapt import for_target, with_reads_sql_data
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, refuses_statement, unquoted
 
 SHOWN = 100

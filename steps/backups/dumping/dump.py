@@ -12,15 +12,14 @@ from typing import Any
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
 from steps.backups.catalog.manifest import Manifest
 from steps.backups.catalog.origin import origin_fields
-from steps.backups.dumping.small_files import SmallFiles
 from steps.backups.dumping.snapshot import Snapshot
 from steps.backups.dumping.table_versions import read_table_versions
 from steps.backups.dumping.workers import Reader, ReaderStopped, TableTask, TaskQueue
-from steps.backups.dumping.writer import BackupWriter
+from steps.backups.dumping.writer import BackupWriter, SmallFiles
 from steps.backups.dumps import ddl_writer, layout
-from steps.backups.dumps.base_names import BaseNames
 from steps.backups.dumps.columns import decoders
 from steps.backups.dumps.histograms import read_histograms
+from steps.backups.dumps.layout import BaseNames
 from steps.backups.dumps.row_reader import TableSource
 from steps.backups.dumps.server_schema import (
     SchemaInfo,

@@ -6,15 +6,17 @@ import hashlib
 import secrets
 import threading
 from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
+from threading import BoundedSemaphore
+from types import TracebackType
 
 import zstandard
 
 from steps.backups.catalog.manifest import MANIFEST, File, Manifest
-from steps.backups.dumps.chunk_index import SUFFIX, ChunkIndex
 from steps.backups.dumps.key_ranges import KeyRange
-from steps.backups.dumps.layout import Chunk
+from steps.backups.dumps.layout import SUFFIX, Chunk, ChunkIndex
 from steps.backups.dumps.row_reader import Block
 from steps.backups.encryption import Cipher
 from steps.clients.s3.bucket import Bucket, ObjectExists, Upload
@@ -23,6 +25,9 @@ from steps.core.log import log
 
 COMPRESSION_LEVEL = 1
 """The zstd level that MySQL Shell also uses. Higher levels cost more time than they save."""
+
+CONNECTIONS = 4
+"""Number of concurrent uploads. The same number of files can be queued."""
 
 
 class BackupWriter:
@@ -215,3 +220,40 @@ class _ChunkStream:
         upload, data_sha256 = self.upload, self._sha256.hexdigest()
         self.writer._record(name, File(upload.size, upload.sha256, self.rows, self.length, data_sha256, keys))
         self.writer.put(name + SUFFIX, self.index.dump())
+
+
+class SmallFiles:
+    """A context manager that writes files in a thread pool and waits for all of them on exit."""
+
+    def __init__(self, write: Callable[[str, bytes], None]) -> None:
+        self._write = write
+        self._pool = ThreadPoolExecutor(CONNECTIONS)
+        self._slots = BoundedSemaphore(2 * CONNECTIONS)
+        self._error: BaseException | None = None
+
+    def put(self, name: str, content: bytes) -> None:
+        """Queue a file for writing. An error from an earlier file is raised here or on exit."""
+        self._slots.acquire()
+        if self._error:
+            self._slots.release()
+            raise self._error
+        self._pool.submit(self._put, name, content)
+
+    def _put(self, name: str, content: bytes) -> None:
+        try:
+            if self._error is None:
+                self._write(name, content)
+        except BaseException as error:
+            self._error = error
+        finally:
+            self._slots.release()
+
+    def __enter__(self) -> SmallFiles:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, where: TracebackType | None
+    ) -> None:
+        self._pool.shutdown()
+        if error is None and self._error:
+            raise self._error

@@ -15,9 +15,13 @@ their dumps. Tiphys adds its own ``tiphys.json`` (see :mod:`steps.backups.catalo
 ``S@V.sql``                The view's definition
 ``S@T@N.tsv.zst``          Chunk N of a table's rows. The last one is ``S@T@@N.tsv.zst``
 ``S@T@P@N.tsv.zst``        Chunk N of partition P
-``….tsv.zst.idx``          The chunk's uncompressed length (:mod:`steps.backups.dumps.chunk_index`)
+``….tsv.zst.idx``          The chunk's uncompressed length
 ``@.done.json``            MySQL Shell's completion marker, with row and byte counts (:class:`Done`)
 =========================  =====================================================================
+
+A chunk's ``.idx`` file lists a row boundary after each MiB and ends with the chunk's length.
+Each entry is an 8-byte big-endian offset into the uncompressed rows. This is MySQL Shell's format
+(``modules/util/dump/dump_writer.cc``). Its loader reads only the last entry.
 """
 
 from __future__ import annotations
@@ -28,13 +32,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from steps.clients.s3.folders import FOLDER
 from steps.core.errors import StepError
 
 VERSION = "2.0.1"
 """The dump format version that Tiphys writes. It also reads other dumps of this major version."""
-
-FOLDER = "backups"
-"""The folder in the bucket that contains one subfolder per backup."""
 
 INSTANCE, INSTANCE_SQL, POST_SQL, USERS_SQL, DONE = "@.json", "@.sql", "@.post.sql", "@.users.sql", "@.done.json"
 EXTENSION = "tsv.zst"
@@ -49,6 +51,24 @@ SEPARATE_FILES = ("libraries", "events", "routines")
 
 _PLAIN = re.compile(r"[A-Za-z0-9._~-]")
 _CHUNK = re.compile(r"(?P<base>.+?)@(?P<last>@?)(?P<number>\d+)\.tsv\.zst")
+
+MAX_BASENAME_BYTES = 225
+"""Maximum length of a file name stem. File-based S3 servers limit the full file name, with its suffix, to 255 bytes."""
+
+_RESERVED_SUFFIXES = (".pre", ".triggers", *(f".{kind}" for kind in SEPARATE_FILES))
+"""Suffixes that an object's base name (file name stem) must not end with.
+
+For example, the SQL file of a table named ``t.triggers`` would collide with the triggers file of table ``t``.
+"""
+
+INTERVAL = 1024 * 1024
+"""Approximate number of row bytes between index entries."""
+
+ENTRY = 8
+"""Size of an index entry in bytes."""
+
+SUFFIX = ".idx"
+"""Suffix that is appended to a chunk's file name to name its index."""
 
 
 class InvalidDump(StepError):
@@ -372,3 +392,63 @@ class Done:
                 "chunkFileBytes": self.chunk_bytes,
             }
         )
+
+
+class BaseNames:
+    """Assigns each object a unique, escaped base name (file name stem) of at most `MAX_BASENAME_BYTES`."""
+
+    def __init__(self) -> None:
+        # Reserve "tiphys", because a schema with this base name would overwrite the manifest, tiphys.json.
+        self._used: set[str] = {"tiphys"}
+        self._counter = 0
+
+    def of(self, *names: str) -> str:
+        """Return the file name stem of a schema, a table (schema, table) or a partition (schema, table, partition)."""
+        base = "@".join(escape(name) for name in names)
+        # Compare file names in lower case, because names that differ only in case collide on some file systems.
+        while (
+            len(base.encode()) > MAX_BASENAME_BYTES
+            or base.lower() in self._used
+            or base.lower().endswith(_RESERVED_SUFFIXES)
+        ):
+            number = str(self._counter)
+            self._counter += 1
+            base = base.encode()[: MAX_BASENAME_BYTES - len(number)].decode(errors="ignore") + number
+        self._used.add(base.lower())
+        return base
+
+
+def chunk_length(file: str, index: bytes) -> int:
+    """Return a chunk's uncompressed length, which is the last entry of its index file.
+
+    `index` may be just the tail of the file. Raise InvalidDump if its length is invalid.
+    """
+    if not index or len(index) % ENTRY:
+        raise InvalidDump(f"{file} has {len(index)} bytes, expected a multiple of {ENTRY}. The dump is damaged.")
+    return int.from_bytes(index[-ENTRY:], "big")
+
+
+class ChunkIndex:
+    """Builds the index of one chunk while its rows are written. `length` is the number of bytes added so far."""
+
+    def __init__(self) -> None:
+        self.length = 0
+        self._entries: list[int] = []
+        self._next = INTERVAL
+
+    def add(self, rows: bytes | memoryview) -> None:
+        """Add the next block of row data, which may end in the middle of a row."""
+        begin, self.length = self.length, self.length + len(rows)
+        while self.length >= self._next:
+            # Find the end of the first row that reaches the next multiple of `INTERVAL`.
+            # If the next multiple of `INTERVAL` lies in an earlier block, search from the start of this block.
+            offset = max(0, self._next - begin - 1)
+            newline = bytes(rows[offset:]).find(b"\n")
+            if newline < 0:
+                return
+            end = begin + offset + newline + 1
+            self._entries.append(end)
+            self._next = (end // INTERVAL + 1) * INTERVAL
+
+    def dump(self) -> bytes:
+        return b"".join(entry.to_bytes(ENTRY, "big") for entry in (*self._entries, self.length))

@@ -9,10 +9,9 @@ from dataclasses import dataclass, field
 
 from steps.backups.catalog.manifest import MANIFEST, File, Manifest
 from steps.backups.dumps import layout
-from steps.backups.dumps.chunk_index import SUFFIX, chunk_length
 from steps.backups.dumps.coverage import COMPLETE, Coverage
 from steps.backups.dumps.ddl_reader import TableShape, create_table, statements, table_shape
-from steps.backups.dumps.layout import InvalidDump
+from steps.backups.dumps.layout import SUFFIX, InvalidDump, chunk_length
 from steps.backups.dumps.source import Source, missing_file, read_all
 from steps.backups.dumps.source_settings import SourceSettings
 from steps.clients.mysql.connection import quoted

@@ -8,8 +8,14 @@ from dataclasses import replace
 
 from steps.backups.dumps.ddl_reader import CREATE_SCHEMA, Statement, statements
 from steps.backups.dumps.metadata import RestorePlan, SchemaPlan, ViewPlan
-from steps.backups.loading.adapt_program import with_reads_sql_data, without_version_comment
-from steps.backups.loading.adapt_table import for_target, needs_innodb, needs_own_key, with_invisible_key
+from steps.backups.loading.adapt import (
+    for_target,
+    needs_innodb,
+    needs_own_key,
+    with_invisible_key,
+    with_reads_sql_data,
+    without_version_comment,
+)
 from steps.backups.loading.indexes import DeferredIndexes
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import SQL_MODE

@@ -9,8 +9,8 @@ from dataclasses import replace as replaced
 from steps.backups.catalog.foreign_dumps import log_disabled_events
 from steps.backups.loading.load import RestoreOutputs
 from steps.backups.loading.rows import Target
+from steps.backups.loading.stranded_servers import release_servers
 from steps.backups.loading.unlogged import IsAlone
-from steps.backups.recovery.stranded_servers import release_servers
 from steps.clients.mysql.connection import Credentials, query
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import require_writable

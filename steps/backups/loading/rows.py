@@ -1,25 +1,37 @@
-"""Streams chunks into ``LOAD DATA LOCAL`` over several connections, without temporary files."""
+"""Streams chunks into ``LOAD DATA LOCAL`` over several connections, without temporary files.
+
+Each table is loaded in its own session time zone.
+The load recomputes stored generated columns. To get the original values, it must use the original time zone.
+"""
 
 from __future__ import annotations
 
+import re
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from queue import Empty, SimpleQueue
 
-from steps.backups.dumps.metadata import ChunkFile, RestorePlan
+from steps.backups.dumps.ddl_reader import create_table
+from steps.backups.dumps.metadata import ChunkFile, RestorePlan, TablePlan
 from steps.backups.dumps.source import Source
-from steps.backups.dumps.stored_columns import UTC
+from steps.backups.dumps.stored_columns import UTC, zoned_columns
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.chunk_stream import ChunkRows, DamagedChunk, RowBatches
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.statements import EMPTY_ENUMS, LoadStatements, load_statements_for
-from steps.backups.loading.time_zones import with_known_time_zones
 from steps.backups.loading.unlogged import IsAlone, NotAlone, mark_transaction, never_alone
-from steps.backups.loading.warnings import is_from_expression
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.connection import (
+    NO_CLIENT_LIMITS,
+    SERVER_PORT,
+    Connection,
+    Credentials,
+    query,
+    quoted,
+    session,
+)
 from steps.cluster.restores.state import DAMAGED, DISCARDING, REPLACE_PHASES, Restore
 from steps.core.errors import StepError
 from steps.core.log import Progress, log
@@ -47,6 +59,15 @@ _MAX_WARNINGS = 65_535
 
 _HOOK_REFUSED = 3100
 """Error code for a failed replication hook, raised if a commit exceeds `group_replication_transaction_size_limit`."""
+
+_COLUMN = re.compile(r".*\b[Cc]olumn '(.*)' (?:at row -?\d+|cannot be null)", re.DOTALL)
+_NO_COLUMN = ("", "(null)")
+"""Placeholders that MySQL reports as the column name if a warning is about an expression's intermediate result."""
+
+_ROW_SKIPPED = frozenset({1062, 1452, 1526, 1586, 1748, 3819})
+"""Warning codes for a duplicate key, a missing parent row or partition, and a violated CHECK constraint."""
+_BAD_INPUT = frozenset({1261, 1262, 1300, 1301, 1364, 1416, 3140, 3854})
+"""Warning codes for a wrong field count, invalid characters, geometry or JSON, and values over max_allowed_packet."""
 
 
 @dataclass(frozen=True)
@@ -354,3 +375,45 @@ def _commit(connection: Connection, limit: int) -> None:
             raise
         query(connection, "ROLLBACK")
         raise _TooLarge from error
+
+
+def is_from_expression(code: int, message: str, computed: Collection[str]) -> bool:
+    """Return whether a LOAD DATA warning comes from one of the table's expressions rather than from a loaded value.
+
+    Expressions occur in generated columns, functional indexes, check constraints and partitioning. The warnings that
+    they can raise are too varied to list. This function therefore recognizes warnings about loaded values, by column
+    name or warning code, and attributes all other warnings to expressions.
+
+    Args:
+        message: The English text of the warning.
+        computed: The table's columns and keys that the server computes (see `computed_parts`).
+    """
+    # A warning that mentions a user variable is about a loaded value, because a table definition cannot use variables.
+    if not computed or code in _ROW_SKIPPED or code in _BAD_INPUT or "(@`" in message:
+        return False
+    column = _COLUMN.fullmatch(message)
+    return column is None or column.group(1) in computed or column.group(1) in _NO_COLUMN
+
+
+def with_known_time_zones(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> RestorePlan:
+    """Return a copy of the plan in which UTC replaces each table time zone that the server does not know."""
+    named = {table.meta.time_zone for table in plan.tables} - {""}
+    known = {zone for zone in named if query(connection, "SELECT CONVERT_TZ('2026-01-01', '+00:00', %s)", [zone])[0][0]}
+
+    def checked(table: TablePlan) -> TablePlan:
+        meta = table.meta
+        for column in meta.mixed_columns:
+            reason = "its values were computed in several time zones, and are now all computed in UTC"
+            missing.add("column", f"{table.name}: {quoted(column)}", reason)
+        if meta.time_zone in {"", *known}:
+            return table
+        for zoned in zoned_columns(create_table(table.ddl) or ""):
+            reason = (
+                f"it was computed in the time zone {meta.time_zone}, which the server does not know, and is now "
+                "computed in UTC"
+            )
+            missing.add("column", f"{table.name}: {zoned.name}", f"{reason}: see mysql_tzinfo_to_sql")
+        return replace(table, meta=replace(meta, time_zone=""))
+
+    schemas = tuple(replace(schema, tables=tuple(checked(table) for table in schema.tables)) for schema in plan.schemas)
+    return replace(plan, schemas=schemas)

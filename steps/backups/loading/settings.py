@@ -11,7 +11,7 @@ from steps.backups.dumps.source_settings import FULL_TEXT, INITIAL, LIMITS, RESU
 from steps.backups.loading import extensions, grants
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings_plan import as_parameter, differences, may_need_lenient_mode, startup_conflicts
-from steps.backups.recovery.temporary_settings import on_members, typed
+from steps.backups.loading.temporary_settings import on_members, typed
 from steps.clients.mysql.connection import Connection, query
 from steps.cluster.restores.recovery import read_recovery
 from steps.cluster.restores.scope import read_existing_objects

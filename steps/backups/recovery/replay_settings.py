@@ -12,11 +12,11 @@ from typing import TypeVar
 from steps.backups.binlogs.impact.checks import TransactionRefused
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.dumps.source_settings import RESULTS, read_settings
+from steps.backups.loading import temporary_settings
 from steps.backups.loading.grants import allow_partial_revokes
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import STRICT_MODE_FIX, has_strict_secondary
 from steps.backups.loading.settings_plan import differences
-from steps.backups.recovery import temporary_settings
 from steps.clients.mysql.connection import Connection, query, refuses_statement
 from steps.clients.mysql.prepared_xa import announce_prepared
 from steps.cluster.config.partial_revokes import is_enabled

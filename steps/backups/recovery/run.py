@@ -14,6 +14,7 @@ from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.dumps.layout import backup_prefix
 from steps.backups.dumps.metadata import NEVER_RESTORED, RestorePlan, read_plan
 from steps.backups.dumps.source import S3Source
+from steps.backups.loading import temporary_settings
 from steps.backups.loading.disabled_events import disable_events, list_disabled
 from steps.backups.loading.gtids import take_over
 from steps.backups.loading.load import LOCK_SECONDS, RestoreOutputs, check_server, check_tables, restore_from
@@ -22,7 +23,6 @@ from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import prepare_cluster
 from steps.backups.loading.settings_plan import with_variables
 from steps.backups.loading.stored_request import RECOVERY, Parameters, save_parameters
-from steps.backups.recovery import temporary_settings
 from steps.backups.recovery.conflicts import foresee, replay_around_conflicts
 from steps.backups.recovery.replay_settings import source_values
 from steps.clients.mysql.connection import Connection, query

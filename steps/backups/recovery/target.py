@@ -15,8 +15,8 @@ from steps.backups.binlogs.replay.plan import NotArchivedYet, RecoveryPlan, Reco
 from steps.backups.binlogs.values import parse_gtid, parse_gtids, parse_moment
 from steps.backups.catalog.foreign_dumps import is_foreign
 from steps.backups.catalog.listing import find_backup, parse_time, read_catalog
-from steps.backups.catalog.partial_backups import log_choice
 from steps.backups.encryption import Keyring
+from steps.backups.recovery.partial_backups import log_choice
 from steps.backups.recovery.source_cluster import check_not_forked, find_source, warn_if_stale
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube

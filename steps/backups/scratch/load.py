@@ -12,10 +12,10 @@ from steps.backups.loading.cloning import grow
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
+from steps.backups.loading.stranded_servers import wait_for_servers
 from steps.backups.physical.seeding.choice import open_backup
 from steps.backups.physical.seeding.requirements import added_settings, required_settings, version_problems
 from steps.backups.physical.seeding.seed import NotStarted, seed
-from steps.backups.recovery.stranded_servers import wait_for_servers
 from steps.backups.scratch.cluster import new_scratch, start_scratch, stop_events
 from steps.backups.scratch.records import VerificationRequest
 from steps.clients.kube.api import Object

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 
 from steps.backups.dumps.ddl_reader import statements
 from steps.backups.dumps.metadata import RestorePlan, SchemaPlan, TablePlan
-from steps.backups.loading.adapt_program import without_version_comment
+from steps.backups.loading.adapt import without_version_comment
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import SQL_MODE
 from steps.backups.swap.catalog import TRIGGER, Attached

@@ -9,7 +9,7 @@ from steps.backups.binlogs.archive.prefetch import open_pieces
 from steps.backups.binlogs.archive.spans import gtids_of
 from steps.backups.binlogs.impact.baseline import load_baseline
 from steps.backups.binlogs.impact.catalog import Catalog, Hints, Step
-from steps.backups.binlogs.impact.row_rules import described_by
+from steps.backups.binlogs.impact.row_changes import described_by
 from steps.backups.binlogs.impact.script import Position, Script
 from steps.backups.binlogs.impact.statements import Statements
 from steps.backups.binlogs.replay.plan import RecoveryPlan

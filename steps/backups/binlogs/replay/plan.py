@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import closing
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from steps.backups.binlogs.archive.documents import Piece, iso
+from steps.backups.binlogs.archive.documents import DamagedArchive, Piece, iso
 from steps.backups.binlogs.archive.history_choice import (
     check_is_current,
     choose_history,
@@ -15,9 +16,9 @@ from steps.backups.binlogs.archive.history_choice import (
     target_span,
 )
 from steps.backups.binlogs.archive.layout import Archive, Extent, archives_of
-from steps.backups.binlogs.archive.piece_file import open_piece
+from steps.backups.binlogs.archive.piece_file import cipher_of, open_piece
+from steps.backups.binlogs.archive.prefetch import fetch_pieces
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of, is_confirmed, span_of
-from steps.backups.binlogs.archive.survey import survey
 from steps.backups.catalog.listing import FAIL, Backup
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.encryption import Keyring
@@ -25,7 +26,7 @@ from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import Refused, StepError, Temporary
-from steps.core.log import log
+from steps.core.log import log, progress
 
 MAX_EXTRA_REPLAY = timedelta(days=7)
 """Maximum age difference at which a more complete backup is preferred to the newest backup.
@@ -302,3 +303,37 @@ def _survey(archive: Archive, numbers: range, wanted: GtidSet, keyring: Keyring 
     return largest, [commit for commit in _commits(archive, last, keyring) if commit.gtid in wanted][
         -1
     ] if last else None
+
+
+def survey(archive: Archive, numbers: range, wanted: GtidSet, keyring: Keyring | None) -> tuple[int, Piece | None]:
+    """Check that the archive has the `wanted` transactions, and that their files exist.
+
+    Returns the size of the largest transaction in those files, and the manifest of the last file.
+
+    Raises:
+        DamagedArchive: A manifest cannot be read, or a file is missing or has the wrong size.
+        StepError: A piece's key is not in the keyring, or its manifest was modified.
+    """
+    missing, largest, last = wanted, 0, None
+    listed, sizes = "", dict[str, int]()
+    with (
+        progress("binlog manifests", len(numbers), "pieces") as bar,
+        closing(fetch_pieces(archive, numbers, lambda _: False)) as fetched,
+    ):
+        for item in fetched:
+            if isinstance(item, DamagedArchive):
+                raise item
+            piece, content = item
+            if piece.gtids & wanted:
+                cipher_of(piece, keyring)
+                if content is None and listed != (folder := piece.file.rpartition("/")[0] + "/"):
+                    listed, sizes = folder, archive.bucket.keys(folder)
+                if content is not None or sizes.get(piece.file) == piece.size:
+                    missing, largest, last = missing - piece.gtids, max(largest, piece.largest), piece
+            bar.advance(1)
+    if missing:
+        raise DamagedArchive(
+            f"The files with {missing} are missing or truncated in {archive.prefix}. Nothing was changed. Restore "
+            "them from a copy of the bucket, or choose an earlier target or a later backup."
+        )
+    return largest, last

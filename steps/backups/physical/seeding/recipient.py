@@ -12,17 +12,13 @@ from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.cluster_set import query_metadata, read_cluster_set
 from steps.cluster.operator.accounts import ARCHIVER, create_admin_statements, drop_statement, unused_generated_accounts
+from steps.cluster.operator.channels import SHELL_CHANNELS
 from steps.cluster.operator.names import METADATA
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 
 _INCOMPATIBLE = frozenset({*range(3864, 3874), 1021, 1114, 3675})
 """CLONE errors that a retry cannot fix: a mismatched version, platform or setting, a missing plugin, or a full disk."""
-_SHELL_CHANNELS = ("mysqlsh.test", "__mysql_innodb_cluster_creating_cluster__")
-"""Temporary replication channels that MySQL Shell uses while it creates a group.
-
-They must be kept, because creating the group fails if `mysqlsh.test` is removed.
-"""
 _FAILOVER_SOURCES = (
     "SELECT channel_name, managed_name FROM performance_schema.replication_asynchronous_connection_failover_managed"
 )
@@ -75,7 +71,7 @@ def remove_channels(connection: Connection) -> None:
     They contain the source's replication passwords, and MySQL Shell refuses a server that has such channels.
     """
     for (channel,) in query(connection, "SELECT channel_name FROM performance_schema.replication_connection_status"):
-        if not channel.startswith("group_replication_") and channel not in _SHELL_CHANNELS:
+        if not channel.startswith("group_replication_") and channel not in SHELL_CHANNELS:
             query(connection, "STOP REPLICA FOR CHANNEL %s", [channel])
             query(connection, "RESET REPLICA ALL FOR CHANNEL %s", [channel])
             log("channel-removed-after-clone", channel=channel)

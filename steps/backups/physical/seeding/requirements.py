@@ -1,7 +1,8 @@
-"""Pure functions that decide whether a new cluster can receive a physical backup, and which settings it needs."""
+"""Decides whether a new cluster can receive a physical backup, and which settings it needs."""
 
 from __future__ import annotations
 
+import platform
 from collections.abc import Collection, Mapping
 from typing import Any
 
@@ -10,6 +11,7 @@ from steps.backups.dumps.source_settings import DEFAULTS, FULL_TEXT, LIMITS, RES
 from steps.backups.loading.settings_plan import as_parameter, differences
 from steps.backups.physical.stored import Recording
 from steps.clients.mysql.option_file import same_value, settings_of
+from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import my_cnf, release_of, version_for
 from steps.cluster.spec.source import lookup
 from steps.core.errors import Refused
@@ -132,3 +134,11 @@ def _keyring_problem(keyring: Mapping[str, Any] | None) -> str:
 def _same(recorded: str, value: str) -> bool:
     """Return whether two values of a setting are equal. The server reports the character set utf8 as utf8mb3."""
     return same_value(recorded, value) or same_value(recorded.replace("utf8mb3", "utf8"), value)
+
+
+def node_architectures(kube: Kube) -> set[str]:
+    """Return the nodes' CPU architectures, or this pod's architecture if the nodes cannot be read."""
+    found: set[str] = set()
+    if kube.may("list", "nodes"):
+        found = {lookup(node, "metadata", "labels", ARCHITECTURE_LABEL) or "" for node in kube.all("nodes")}
+    return found - {""} or {architecture(platform.machine())}

@@ -25,8 +25,13 @@ from steps.backups.loading.rows import Target
 from steps.backups.physical.donor import PORT, Donor, serve
 from steps.backups.physical.seeding import access, recipient
 from steps.backups.physical.seeding.baseline import cloned_gtids, save_baseline
-from steps.backups.physical.seeding.nodes import node_architectures
-from steps.backups.physical.seeding.requirements import ARCHITECTURE_LABEL, architecture, refusal, spec_problems
+from steps.backups.physical.seeding.requirements import (
+    ARCHITECTURE_LABEL,
+    architecture,
+    node_architectures,
+    refusal,
+    spec_problems,
+)
 from steps.backups.physical.stored import PARAMETERS, PhysicalBackup
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound

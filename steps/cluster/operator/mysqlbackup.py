@@ -12,10 +12,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from steps.backups.dumps.layout import FOLDER
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import quoted
 from steps.clients.mysql.name_pattern import NamePattern, split_name
+from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.settings import Settings
 from steps.cluster.client import BACKUPS, CLUSTER_LABEL
 from steps.cluster.operator.accounts import FIXED_NAMES

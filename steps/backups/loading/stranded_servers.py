@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 
 from steps.backups.binlogs.replay.channel import remove_channel
 from steps.backups.loading.rows import Target
-from steps.backups.recovery.temporary_settings import describe_undo, put_back
+from steps.backups.loading.temporary_settings import describe_undo, put_back
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session

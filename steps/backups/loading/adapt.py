@@ -1,10 +1,10 @@
-"""Adapts a CREATE TABLE statement from the source server to the target server."""
+"""Adapts the definitions of tables and stored programs that the target server would otherwise reject."""
 
 from __future__ import annotations
 
 import re
 
-from steps.backups.dumps.ddl_reader import has_auto_increment
+from steps.backups.dumps.ddl_reader import blank_quoted, has_auto_increment
 from steps.backups.dumps.metadata import TablePlan
 from steps.clients.mysql.connection import QUOTED_NAME
 
@@ -16,6 +16,9 @@ _STORAGE_LOCATION = re.compile(
 )
 _ENGINE = re.compile(r"""(?P<kept>'(?:[^'\\]|''|\\.)*')|(?P<engine>\bENGINE=\w+)| ROW_FORMAT=FIXED\b""")
 _KEY = "  `my_row_key` binary(16) NOT NULL DEFAULT (uuid_to_bin(uuid(),1)) INVISIBLE,\n  PRIMARY KEY (`my_row_key`),\n"
+
+_VERSION_COMMENT = re.compile(r"/\*!\d{5} (CREATE DEFINER=.*)\*/", re.DOTALL)
+_DATA_ACCESS = re.compile(r"\) RETURNS [^\n]*\n((?:    MODIFIES SQL DATA\n)?)")
 
 
 def without_place(sql: str) -> str:
@@ -48,3 +51,26 @@ def needs_own_key(table: TablePlan) -> bool:
 def with_invisible_key(sql: str) -> str:
     """Add an invisible UUID primary key to a CREATE TABLE statement. Other statements are returned unchanged."""
     return re.sub(r"^(CREATE TABLE [^\n]*\(\n)", lambda begin: begin.group() + _KEY, sql)
+
+
+def without_version_comment(sql: str) -> str:
+    """Remove the version comment around a trigger or event definition.
+
+    If the body ends with a line comment or a semicolon, the version comment would never be closed.
+    """
+    wrapped = _VERSION_COMMENT.fullmatch(sql)
+    return wrapped.group(1) if wrapped else sql
+
+
+def with_reads_sql_data(sql: str) -> str:
+    """Declare READS SQL DATA in a CREATE FUNCTION statement that has CONTAINS SQL or MODIFIES SQL DATA.
+
+    Without log_bin_trust_function_creators, a server rejects both characteristics unless the function is DETERMINISTIC.
+    Enabling that variable for the restore would stop replication on any member that later replays the statement with
+    the variable off.
+
+    The new declaration is harmless. MySQL does not enforce it, and Group Replication replicates the changed rows
+    instead of the function calls.
+    """
+    found = _DATA_ACCESS.search(blank_quoted(sql))
+    return f"{sql[: found.start(1)]}    READS SQL DATA\n{sql[found.end(1) :]}" if found else sql
