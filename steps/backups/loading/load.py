@@ -11,8 +11,7 @@ from dataclasses import dataclass
 from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.dumps.metadata import NEVER_RESTORED, RestorePlan, TablePlan, read_plan
 from steps.backups.dumps.source import Source
-from steps.backups.loading import gtids as load_gtids
-from steps.backups.loading import objects as load_objects
+from steps.backups.loading import gtids, objects
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.disabled_events import with_disabled_events
 from steps.backups.loading.grants import grant_privileges
@@ -164,7 +163,7 @@ def restore_from(
                 if hooks:
                     hooks.check(state, MissingObjects(connection, state))
             if state.gtids == "wanted":
-                taken = load_gtids.take_over(target, plan.instance.gtid_executed)
+                taken = gtids.take_over(target, plan.instance.gtid_executed)
                 restore_state.save_value(connection, state, "gtids", taken)
             restore_state.enter_phase(connection, state, "done")
         rows = sum(restore_state.loaded_rows(connection, state).values())
@@ -296,7 +295,7 @@ def _begin(
     others = existing.schemas - set(NEVER_RESTORED)
     new = plan.whole and not others
     restore_id = uuid.uuid4().hex
-    accounts = load_objects.missing_accounts(connection, plan)
+    accounts = objects.missing_accounts(connection, plan)
     if accounts and (unrelated := sorted(others - {schema.name for schema in plan.schemas})):
         # Skip the backup's accounts, because their old credentials could give access to this cluster's other schemas.
         log("accounts-skipped", accounts=accounts, because="the cluster has other schemas", schemas=unrelated)
@@ -368,7 +367,7 @@ def _run_phases(
         displaced_tables.displace(target, state, plan)
         restore_state.enter_phase(connection, state, "tables")
     plan = load_tables(connection, source, target, plan, state, missing, options.parallel, PHASES[1:5])
-    for create in (load_objects.create_objects, load_objects.create_events):
+    for create in (objects.create_objects, objects.create_events):
         with target.session() as worker:
             create(worker, plan, missing)
     grant_privileges(target, plan, state.accounts or [], missing)

@@ -18,7 +18,7 @@ from steps.backups.dumps.ddl_reader import create_table
 from steps.backups.dumps.metadata import ChunkFile, RestorePlan, TablePlan
 from steps.backups.dumps.source import Source
 from steps.backups.dumps.stored_columns import UTC, zoned_columns
-from steps.backups.loading import state as restore_state
+from steps.backups.loading import state
 from steps.backups.loading.chunk_stream import ChunkRows, DamagedChunk, RowBatches
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.statements import EMPTY_ENUMS, LoadStatements, load_statements_for
@@ -150,7 +150,7 @@ def load_rows(
     """
     with target.session() as connection:
         plan = with_known_time_zones(connection, plan, missing)
-        unfinished = restore_state.unfinished_chunks(connection, restore)
+        unfinished = state.unfinished_chunks(connection, restore)
         group_limit = int(query(connection, "SELECT @@group_replication_transaction_size_limit")[0][0] or 2**31)
     # Index the tables by their names in the backup, because the chunks do not use the staging names.
     filled = {(t.chunks[0].schema, t.chunks[0].table): t for t in plan.tables if t.chunks}
@@ -203,9 +203,9 @@ def load_rows(
 def _mark_damaged(target: Target, restore: Restore, chunk: ChunkFile) -> None:
     """Mark the restore as failed if rows from a damaged chunk were committed, so that it is never reported as done."""
     with target.session() as connection:
-        if restore_state.unfinished_chunks(connection, restore).get(chunk.file):
+        if state.unfinished_chunks(connection, restore).get(chunk.file):
             staged = restore.phase in REPLACE_PHASES
-            restore_state.enter_phase(connection, restore, DISCARDING if staged else DAMAGED)
+            state.enter_phase(connection, restore, DISCARDING if staged else DAMAGED)
 
 
 class _SharedProgress:
@@ -280,7 +280,7 @@ def _load(
     unlogged_while: IsAlone | None,
 ) -> None:
     query(connection, "START TRANSACTION")
-    size, count, done = restore_state.lock_chunk(connection, restore, chunk)
+    size, count, done = state.lock_chunk(connection, restore, chunk)
     if done:
         query(connection, "ROLLBACK")
         return
@@ -303,7 +303,7 @@ def _load(
                     f"{chunk.file} contains {count} rows, but the backup lists {chunk.rows}. Restore from a "
                     "different backup."
                 )
-            restore_state.save_progress(connection, restore, chunk, size, count, not more)
+            state.save_progress(connection, restore, chunk, size, count, not more)
             if unlogged_while:
                 mark_transaction(connection, unlogged_while)
             _commit(connection, limit)
@@ -311,7 +311,7 @@ def _load(
             if not more:
                 return
             query(connection, "START TRANSACTION")
-            if restore_state.lock_chunk(connection, restore, chunk) != (size, count, False):
+            if state.lock_chunk(connection, restore, chunk) != (size, count, False):
                 raise StepError(
                     f"Another process is loading {chunk.file} at the same time. Run only one restore at a time."
                 )

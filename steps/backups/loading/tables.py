@@ -12,7 +12,7 @@ from steps.backups.dumps.layout import Histogram
 from steps.backups.dumps.metadata import RestorePlan, TablePlan
 from steps.backups.dumps.source import Source
 from steps.backups.loading import indexes as load_indexes
-from steps.backups.loading import objects as load_objects
+from steps.backups.loading import objects
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS
 from steps.backups.loading.missing import MOST_NAMES, NOT_VITAL, MissingObjects, read_missing, without_missing_tables
@@ -52,8 +52,8 @@ def load_tables(
     indexes = load_indexes.DeferredIndexes(plan)
     if state.phase == tables_phase:
         with target.session() as worker:
-            load_objects.create_tables(worker, plan, indexes, missing, invisible_key=state.invisible_key)
-            load_objects.create_accounts(worker, plan, state.accounts or [], missing)
+            objects.create_tables(worker, plan, indexes, missing, invisible_key=state.invisible_key)
+            objects.create_accounts(worker, plan, state.accounts or [], missing)
         restore_state.enter_phase(connection, state, rows_phase)
     plan = without_missing_tables(plan, read_missing(connection, state.id))
     if state.phase == rows_phase:

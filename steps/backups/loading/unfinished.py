@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps.backups.dumps.metadata import NEVER_RESTORED
-from steps.backups.loading import state as restore_state
+from steps.backups.loading import state
 from steps.backups.loading.stored_request import ANNOTATION, CHOSEN, RECOVERY, Parameters, decode, parameters_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.resource import Cluster
@@ -125,13 +125,13 @@ def _inferred(record: Restore) -> dict[str, str]:
     )
 
 
-def _has_partial_data(record: Restore, there: ExistingObjects) -> bool:
+def _has_partial_data(record: Restore, existing: ExistingObjects) -> bool:
     if record.phase in REPLACE_PHASES:
         # The swap moves some staged tables into the live schemas before it renames them.
         prefix = f"tiphys_{record.id[:8]}_new_"
-        return restore_state.is_swapped(record, there) or any(name.startswith(prefix) for _, name in there.tables)
+        return state.is_swapped(record, existing) or any(name.startswith(prefix) for _, name in existing.tables)
     # Dropping the restored objects also ends a restore, as in `find_resumable`.
-    return bool(record.scope.conflicts(there)) or record.phase in ("aside", ROLLING_BACK)
+    return bool(record.scope.conflicts(existing)) or record.phase in ("aside", ROLLING_BACK)
 
 
 def refuse_unfinished_restore(

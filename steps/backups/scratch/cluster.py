@@ -287,8 +287,7 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
 def _remove_finalizer(kube: Kube, name: str) -> None:
     """Remove the finalizer that Tiphys 0.1.0 and earlier added to scratch clusters. Nothing else removes it."""
     found = kube.find_cluster(name)
-    finalizers = (found or {"metadata": {}})["metadata"].get("finalizers") or []
-    if found is not None and OLD_FINALIZER in finalizers:
+    if found and OLD_FINALIZER in (finalizers := found["metadata"].get("finalizers") or []):
         patch = {"metadata": {"finalizers": [finalizer for finalizer in finalizers if finalizer != OLD_FINALIZER]}}
         kube.patch_cluster(name, patch, resource_version=found.resource_version)
 

@@ -26,8 +26,7 @@ from steps.backups.dumps.coverage import COMPLETE, Coverage
 from steps.backups.dumps.ddl_reader import statements
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.dumps.server_schema import read_libraries
-from steps.backups.loading import objects as load_objects
-from steps.backups.loading import state as restore_state
+from steps.backups.loading import objects, state
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted
 from steps.cluster.restores.scope import ExistingObjects, Scope, displaced_schema_name
@@ -215,7 +214,7 @@ def restore_grants(connection: Connection, aside: DisplacedTables) -> None:
     """Reapply the recorded grants on routines and libraries, skipping objects that no longer exist."""
     for move in aside.of("grant"):
         if _exists(connection, move):
-            load_objects.run_statements(connection, f"grants of {move.schema}", statements(move.back))
+            objects.run_statements(connection, f"grants of {move.schema}", statements(move.back))
 
 
 def _triggers(connection: Connection, header: ddl_writer.Header, tables: set[tuple[str, str]]) -> list[Move]:
@@ -245,7 +244,7 @@ def read_displaced(connection: Connection, restore: Restore) -> DisplacedTables:
 def save_moves(connection: Connection, restore: Restore, moves: Iterable[Move]) -> None:
     query(connection, "START TRANSACTION")
     query(connection, f"DELETE FROM {SCHEMA}.restore_aside WHERE restore_id = %s", [restore.id])
-    restore_state.add_moves(connection, restore, moves)
+    state.add_moves(connection, restore, moves)
     query(connection, "COMMIT")
 
 
@@ -328,7 +327,7 @@ def nothing_displaced(connection: Connection, aside: DisplacedTables) -> bool:
 def reason_to_keep(target: Target, restore: Restore, plan: RestorePlan) -> str:
     """Return the reason why a rollback must keep the restored tables, or "" if all their rows are from the backup."""
     with target.session() as connection:
-        loaded = restore_state.loaded_rows(connection, restore)
+        loaded = state.loaded_rows(connection, restore)
         known = {(table.meta.schema, table.meta.table): table for table in plan.tables}
         known_views = {view.name for schema in plan.schemas for view in schema.views}
         rows = query(connection, "SELECT table_schema, table_name FROM information_schema.tables")
@@ -375,10 +374,10 @@ def rollback(target: Target, restore: Restore) -> None:
             ):
                 continue
             query(connection, f"USE {quoted(move.schema)}")
-            load_objects.run_statements(connection, f"{move.kind} {move.schema}.{move.name}", statements(move.back))
+            objects.run_statements(connection, f"{move.kind} {move.schema}.{move.name}", statements(move.back))
         for old_schema in old_schemas.values():
             any_table_sql = "SELECT 1 FROM information_schema.tables WHERE table_schema = %s LIMIT 1"
             if not query(connection, any_table_sql, [old_schema]):
                 query(connection, f"DROP DATABASE IF EXISTS {quoted(old_schema)}")
-        restore_state.enter_phase(connection, restore, ROLLED_BACK)
+        state.enter_phase(connection, restore, ROLLED_BACK)
     log("tables-rolled-back", tables=len(aside.of("table")), schemas=sorted(old_schemas))

@@ -17,10 +17,9 @@ from dataclasses import replace
 
 from steps.backups.dumps.coverage import COMPLETE
 from steps.backups.dumps.metadata import RestorePlan
-from steps.backups.loading import state as restore_state
+from steps.backups.loading import state
 from steps.backups.swap import children as swap_children
-from steps.backups.swap import constraints as swap_constraints
-from steps.backups.swap import displaced_tables
+from steps.backups.swap import constraints, displaced_tables
 from steps.backups.swap import triggers as swap_triggers
 from steps.backups.swap.catalog import CHECK, FOREIGN_KEY, TRIGGER, Attached, Catalog, read_catalog
 from steps.backups.swap.programs import has_collation
@@ -58,8 +57,8 @@ class Swap:
         self._names = TemporaryNames(restore)
         self._new = {live_name(table) for table in plan.tables}
         self._with_triggers = {trigger.table for trigger in triggers}
-        self._constraints, self._outward = swap_constraints.planned_constraints(plan)
-        self._pending, self._swapped = restore_state.swap_markers(restore)
+        self._constraints, self._outward = constraints.planned_constraints(plan)
+        self._pending, self._swapped = state.swap_markers(restore)
 
     def check_names(self, connection: Connection) -> None:
         """Raise Refused if a table that is not being replaced uses the name of a restored trigger or constraint."""
@@ -164,7 +163,7 @@ class Swap:
         for table in sorted(self._new):
             location = self._location(table, catalog)
             if table in catalog.tables:
-                swap_constraints.carry_over_counter(connection, table, location)
+                constraints.carry_over_counter(connection, table, location)
             # If a foreign key's parent table is being replaced too, add the key only after the swap.
             # If the foreign key were added earlier, RENAME TABLE would leave it pointing to the old parent table.
             keys = [key for key in self._outward[table] if not self._is_old(key.parent)]
@@ -175,14 +174,14 @@ class Swap:
         # Repeat until no CHECK constraint has a colliding name.
         while checks := sorted(old for old, _ in self._collisions(catalog) if old.kind == CHECK):
             for check in checks:
-                move = swap_constraints.check_move(connection, check)
-                restore_state.add_moves(self._state, self._restore, [move])
-                swap_constraints.enforce_with_triggers(connection, check, self._names)
+                move = constraints.check_move(connection, check)
+                state.add_moves(self._state, self._restore, [move])
+                constraints.enforce_with_triggers(connection, check, self._names)
                 query(connection, move.away)
             catalog = self._read(connection)
         for table, keys_in_use in _by_table(new for _, new in self._collisions(catalog)).items():
             temporary = {name: self._names.of("key", name) for name in keys_in_use}
-            swap_constraints.rename_foreign_keys(connection, self._location(table, catalog), temporary)
+            constraints.rename_foreign_keys(connection, self._location(table, catalog), temporary)
         entering = [table for table in sorted(self._with_triggers) if self._names.staged(table) in catalog.tables]
         _rename_tables(connection, [(self._names.staged(table), self._names.incoming(table)) for table in entering])
         for trigger in self._triggers:
@@ -211,7 +210,7 @@ class Swap:
             if not {Attached(table, FOREIGN_KEY, name) for name in (key.name, self._names.of("key", key.name))}
             & catalog.attached
         ]
-        swap_constraints.add_foreign_keys(connection, table, absent)
+        constraints.add_foreign_keys(connection, table, absent)
 
     def _rename(self, connection: Connection, catalog: Catalog) -> None:
         old_schemas = self._old_schemas()
@@ -254,7 +253,7 @@ class Swap:
         ).items():
             real = {self._names.of("key", name): name for name in keys}
             if any(Attached(table, FOREIGN_KEY, name) in catalog.attached for name in real):
-                swap_constraints.rename_foreign_keys(connection, table, real)
+                constraints.rename_foreign_keys(connection, table, real)
             self._add_missing_keys(connection, table, self._outward[table], catalog)
 
 

@@ -19,9 +19,7 @@ from steps.backups.loading.missing import MissingObjects, read_missing, without_
 from steps.backups.loading.objects import create_events, drop_unused_accounts
 from steps.backups.loading.rows import Target
 from steps.backups.loading.tables import load_tables, refuse_incomplete
-from steps.backups.swap import children as swap_children
-from steps.backups.swap import displaced_tables, old_rows
-from steps.backups.swap import programs as swap_programs
+from steps.backups.swap import children, displaced_tables, old_rows, programs
 from steps.backups.swap import triggers as swap_triggers
 from steps.backups.swap.catalog import CHECK, TRIGGER, Attached, read_catalog
 from steps.backups.swap.constraints import planned_constraints
@@ -129,14 +127,14 @@ def _stage(
         swap_triggers.rehearse_triggers(worker, swap_triggers.read_triggers(plan), names, missing)
     if not accept and displaced_tables.read_displaced(connection, state).schemas:
         with target.session() as worker:
-            swap_programs.rehearse_programs(worker, plan, staged, names, missing)
+            programs.rehearse_programs(worker, plan, staged, names, missing)
         refuse_incomplete(connection, state)
     if hooks:
         hooks.check(state, missing)
     else:
         with target.session() as worker:
             for item in _kept_child_keys(worker, plan):
-                if problem := swap_children.rehearse(worker, item, names):
+                if problem := children.rehearse(worker, item, names):
                     raise Refused(
                         f"The foreign key {item}, a table that the backup left out, cannot refer to the backup's "
                         f"{'.'.join(item.key.parent)}: {problem}. Drop that key, or restore from a different backup."
@@ -148,9 +146,9 @@ def _stage(
     restore_state.enter_phase(connection, state, SWAP)
 
 
-def _kept_child_keys(connection: Connection, plan: RestorePlan) -> list[swap_children.ChildKey]:
+def _kept_child_keys(connection: Connection, plan: RestorePlan) -> list[children.ChildKey]:
     """Return the foreign keys from tables that the backup left out to the restored tables."""
-    keys = swap_children.read_child_keys(connection, {live_name(table) for table in plan.tables})
+    keys = children.read_child_keys(connection, {live_name(table) for table in plan.tables})
     return [item for item in keys if plan.coverage.leaves_out("table", *item.child)]
 
 
@@ -168,12 +166,12 @@ def _finish(
     def replace_objects(worker: Connection) -> None:
         attached = read_catalog(worker, names.schemas).attached
         for trigger in swap_triggers.waiting_triggers(triggers, names, attached):
-            if not swap_programs.has_collation(worker, trigger.table[0], trigger.database):
-                swap_programs.alter_schema(worker, trigger.table[0], trigger.database)
+            if not programs.has_collation(worker, trigger.table[0], trigger.database):
+                programs.alter_schema(worker, trigger.table[0], trigger.database)
             lock_tables(worker, [trigger.table])
             swap_triggers.hand_over(worker, trigger, names, attached)
             query(worker, "UNLOCK TABLES")
-        swap_programs.replace_programs(worker, plan, missing)
+        programs.replace_programs(worker, plan, missing)
         displaced_tables.restore_grants(worker, aside)
 
     with_short_locks(target, names.schemas, replace_objects)

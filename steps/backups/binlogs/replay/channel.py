@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from typing import Any
 
 from steps.backups.binlogs.impact.analysis import analyze
@@ -104,7 +104,7 @@ def remove_channel(connection: Connection) -> None:
 
 @contextmanager
 def _channel(host: str, credentials: Credentials, source: SourceServer) -> Iterator[None]:
-    def connect() -> Connection:
+    def connect() -> AbstractContextManager[Connection]:
         return session(host, SERVER_PORT, credentials, what="the primary", read_timeout=STATEMENT_SECONDS)
 
     try:
