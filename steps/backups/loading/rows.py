@@ -239,7 +239,7 @@ def load_chunk(
         restore: The restore whose progress is saved with each transaction.
         limit: Bytes of rows per transaction. It is reduced if the group rejects a transaction as too large.
         advance: Called with the number of bytes after each commit.
-        is_alone: Returns whether rows may be loaded without binary logging (see `unlogged_load`).
+        is_alone: Returns whether rows may be loaded without binary logging (see `unlogged`).
 
     Raises:
         DamagedChunk: The chunk does not match the dump's metadata. No further rows of it are committed.

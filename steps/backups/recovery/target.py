@@ -14,7 +14,7 @@ from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.replay.plan import NotArchivedYet, RecoveryPlan, RecoveryTarget, plan_recovery
 from steps.backups.binlogs.values import parse_gtid, parse_gtids, parse_moment
 from steps.backups.catalog.foreign_dumps import is_foreign
-from steps.backups.catalog.listing import find_backup, parse_time, read_catalog
+from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.encryption import Keyring
 from steps.backups.recovery.partial_backups import log_choice
 from steps.backups.recovery.source_cluster import check_not_forked, find_source, warn_if_stale
@@ -117,7 +117,7 @@ def find_plan(
             "Tiphys backup."
         )
     cluster, namespace, source = backups[0].cluster, backups[0].namespace, find_source(kube, backups[0])
-    created = parse_time(source["metadata"]["creationTimestamp"]) if source else None
+    created = source.created_at if source else None
     recreated = created if into == cluster else None
     backups, foreign = recovery_sources(bucket, catalog, backups, backup == "latest", recreated)
     ignored = None
