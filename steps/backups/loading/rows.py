@@ -1,26 +1,37 @@
-"""Streams chunks into ``LOAD DATA LOCAL`` over several connections, without temporary files."""
+"""Streams chunks into ``LOAD DATA LOCAL`` over several connections, without temporary files.
+
+Each table is loaded in its own session time zone.
+The load recomputes stored generated columns. To get the original values, it must use the original time zone.
+"""
 
 from __future__ import annotations
 
+import re
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from queue import Empty, SimpleQueue
-from typing import Any
 
-from steps.backups.dumps.metadata import ChunkFile, RestorePlan
+from steps.backups.dumps.ddl_reader import create_table
+from steps.backups.dumps.metadata import ChunkFile, RestorePlan, TablePlan
 from steps.backups.dumps.source import Source
-from steps.backups.dumps.stored_columns import UTC
-from steps.backups.loading import state as restore_state
+from steps.backups.dumps.stored_columns import UTC, zoned_columns
+from steps.backups.loading import state
 from steps.backups.loading.chunk_stream import ChunkRows, DamagedChunk, RowBatches
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.statements import EMPTY_ENUMS, LoadStatements, load_statements_for
-from steps.backups.loading.time_zones import with_known_time_zones
 from steps.backups.loading.unlogged import IsAlone, NotAlone, mark_transaction, never_alone
-from steps.backups.loading.warnings import is_from_expression
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.connection import (
+    NO_CLIENT_LIMITS,
+    SERVER_PORT,
+    Connection,
+    Credentials,
+    query,
+    quoted,
+    session,
+)
 from steps.cluster.restores.state import DAMAGED, DISCARDING, REPLACE_PHASES, Restore
 from steps.core.errors import StepError
 from steps.core.log import Progress, log
@@ -49,6 +60,15 @@ _MAX_WARNINGS = 65_535
 _HOOK_REFUSED = 3100
 """Error code for a failed replication hook, raised if a commit exceeds `group_replication_transaction_size_limit`."""
 
+_COLUMN = re.compile(r".*\b[Cc]olumn '(.*)' (?:at row -?\d+|cannot be null)", re.DOTALL)
+_NO_COLUMN = ("", "(null)")
+"""Placeholders that MySQL reports as the column name if a warning is about an expression's intermediate result."""
+
+_ROW_SKIPPED = frozenset({1062, 1452, 1526, 1586, 1748, 3819})
+"""Warning codes for a duplicate key, a missing parent row or partition, and a violated CHECK constraint."""
+_BAD_INPUT = frozenset({1261, 1262, 1300, 1301, 1364, 1416, 3140, 3854})
+"""Warning codes for a wrong field count, invalid characters, geometry or JSON, and values over max_allowed_packet."""
+
 
 @dataclass(frozen=True)
 class Target:
@@ -68,7 +88,7 @@ class Target:
     is_alone: IsAlone = never_alone
 
     @contextmanager
-    def session(self, patience: float = 900) -> Iterator[Any]:
+    def session(self, patience: float = 900) -> Iterator[Connection]:
         """Open a session for loading a dump. It uses UTC, skips foreign key checks and relaxes table requirements.
 
         Args:
@@ -130,7 +150,7 @@ def load_rows(
     """
     with target.session() as connection:
         plan = with_known_time_zones(connection, plan, missing)
-        unfinished = restore_state.unfinished_chunks(connection, restore)
+        unfinished = state.unfinished_chunks(connection, restore)
         group_limit = int(query(connection, "SELECT @@group_replication_transaction_size_limit")[0][0] or 2**31)
     # Index the tables by their names in the backup, because the chunks do not use the staging names.
     filled = {(t.chunks[0].schema, t.chunks[0].table): t for t in plan.tables if t.chunks}
@@ -183,9 +203,9 @@ def load_rows(
 def _mark_damaged(target: Target, restore: Restore, chunk: ChunkFile) -> None:
     """Mark the restore as failed if rows from a damaged chunk were committed, so that it is never reported as done."""
     with target.session() as connection:
-        if restore_state.unfinished_chunks(connection, restore).get(chunk.file):
+        if state.unfinished_chunks(connection, restore).get(chunk.file):
             staged = restore.phase in REPLACE_PHASES
-            restore_state.enter_phase(connection, restore, DISCARDING if staged else DAMAGED)
+            state.enter_phase(connection, restore, DISCARDING if staged else DAMAGED)
 
 
 class _SharedProgress:
@@ -219,7 +239,7 @@ def load_chunk(
         restore: The restore whose progress is saved with each transaction.
         limit: Bytes of rows per transaction. It is reduced if the group rejects a transaction as too large.
         advance: Called with the number of bytes after each commit.
-        is_alone: Returns whether rows may be loaded without binary logging (see `unlogged_load`).
+        is_alone: Returns whether rows may be loaded without binary logging (see `unlogged`).
 
     Raises:
         DamagedChunk: The chunk does not match the dump's metadata. No further rows of it are committed.
@@ -260,7 +280,7 @@ def _load(
     unlogged_while: IsAlone | None,
 ) -> None:
     query(connection, "START TRANSACTION")
-    size, count, done = restore_state.lock_chunk(connection, restore, chunk)
+    size, count, done = state.lock_chunk(connection, restore, chunk)
     if done:
         query(connection, "ROLLBACK")
         return
@@ -283,7 +303,7 @@ def _load(
                     f"{chunk.file} contains {count} rows, but the backup lists {chunk.rows}. Restore from a "
                     "different backup."
                 )
-            restore_state.save_progress(connection, restore, chunk, size, count, not more)
+            state.save_progress(connection, restore, chunk, size, count, not more)
             if unlogged_while:
                 mark_transaction(connection, unlogged_while)
             _commit(connection, limit)
@@ -291,7 +311,7 @@ def _load(
             if not more:
                 return
             query(connection, "START TRANSACTION")
-            if restore_state.lock_chunk(connection, restore, chunk) != (size, count, False):
+            if state.lock_chunk(connection, restore, chunk) != (size, count, False):
                 raise StepError(
                     f"Another process is loading {chunk.file} at the same time. Run only one restore at a time."
                 )
@@ -355,3 +375,45 @@ def _commit(connection: Connection, limit: int) -> None:
             raise
         query(connection, "ROLLBACK")
         raise _TooLarge from error
+
+
+def is_from_expression(code: int, message: str, computed: Collection[str]) -> bool:
+    """Return whether a LOAD DATA warning comes from one of the table's expressions rather than from a loaded value.
+
+    Expressions occur in generated columns, functional indexes, check constraints and partitioning. The warnings that
+    they can raise are too varied to list. This function therefore recognizes warnings about loaded values, by column
+    name or warning code, and attributes all other warnings to expressions.
+
+    Args:
+        message: The English text of the warning.
+        computed: The table's columns and keys that the server computes (see `computed_parts`).
+    """
+    # A warning that mentions a user variable is about a loaded value, because a table definition cannot use variables.
+    if not computed or code in _ROW_SKIPPED or code in _BAD_INPUT or "(@`" in message:
+        return False
+    column = _COLUMN.fullmatch(message)
+    return column is None or column.group(1) in computed or column.group(1) in _NO_COLUMN
+
+
+def with_known_time_zones(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> RestorePlan:
+    """Return a copy of the plan in which UTC replaces each table time zone that the server does not know."""
+    named = {table.meta.time_zone for table in plan.tables} - {""}
+    known = {zone for zone in named if query(connection, "SELECT CONVERT_TZ('2026-01-01', '+00:00', %s)", [zone])[0][0]}
+
+    def checked(table: TablePlan) -> TablePlan:
+        meta = table.meta
+        for column in meta.mixed_columns:
+            reason = "its values were computed in several time zones, and are now all computed in UTC"
+            missing.add("column", f"{table.name}: {quoted(column)}", reason)
+        if meta.time_zone in {"", *known}:
+            return table
+        for zoned in zoned_columns(create_table(table.ddl) or ""):
+            reason = (
+                f"it was computed in the time zone {meta.time_zone}, which the server does not know, and is now "
+                "computed in UTC"
+            )
+            missing.add("column", f"{table.name}: {zoned.name}", f"{reason}: see mysql_tzinfo_to_sql")
+        return replace(table, meta=replace(meta, time_zone=""))
+
+    schemas = tuple(replace(schema, tables=tuple(checked(table) for table in schema.tables)) for schema in plan.schemas)
+    return replace(plan, schemas=schemas)

@@ -12,10 +12,10 @@ from steps.backups.loading.cloning import grow
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
+from steps.backups.loading.stranded_servers import wait_for_servers
 from steps.backups.physical.seeding.choice import open_backup
 from steps.backups.physical.seeding.requirements import added_settings, required_settings, version_problems
 from steps.backups.physical.seeding.seed import NotStarted, seed
-from steps.backups.recovery.stranded_servers import wait_for_servers
 from steps.backups.scratch.cluster import new_scratch, start_scratch, stop_events
 from steps.backups.scratch.records import VerificationRequest
 from steps.clients.kube.api import Object
@@ -73,8 +73,8 @@ def provide_server(
         clone_scratch(kube, order, workflow or order.run)
         return 0
     if workflow:
-        found = kube.find("innodbclusters", order.scratch)
-        if found and (found.get("status") or {}).get("createTime"):
+        found = kube.find_cluster(order.scratch)
+        if found and found.is_initialized:
             # Bring back any server that restarted during a binlog replay, because it does not become ONLINE by itself.
             wait_for_servers(kube, order.scratch, root_credentials(kube, found))
         start_scratch(kube, order, workflow)
