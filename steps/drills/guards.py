@@ -17,6 +17,7 @@ from steps.cluster.policy.settings import SETTINGS
 from steps.cluster.topology import Topology
 from steps.cluster.waiting import read_settled_cluster
 from steps.core.errors import Refused
+from steps.core.report.text import DRY_RUN
 from steps.drills.faults.fault import Fault, FaultContext
 
 ALLOWED_LABEL = "tiphys.dev/drills"
@@ -140,7 +141,7 @@ def describe_plan(facts: DrillFacts, fault: Fault, action: str, *, dry_run: bool
     if facts.comparison.compared or facts.comparison.skipped:
         checks.append(facts.comparison.summary())
     approval = " The drill requires approval because this is a production cluster." if facts.production else ""
-    opening = "Dry run, nothing was changed. Plan for" if dry_run else "Plan for"
+    opening = f"{DRY_RUN} Plan for" if dry_run else "Plan for"
     return f"{opening} cluster {facts.cluster}: {action}.{approval} Checked: {'; '.join(checks)}."
 
 
@@ -162,11 +163,11 @@ def read_facts(
     facts = DrillFacts(
         cluster=cluster,
         workflow=workflow,
-        labels=dict(resource["metadata"].get("labels") or {}),
+        labels=dict(resource.labels),
         drills=read_kill_switch(kube),
         topology=snapshot.topology,
         routers_ready=snapshot.ready_routers,
-        routers_wanted=int((resource["spec"].get("router") or {}).get("instances", 0)),
+        routers_wanted=resource.router_count,
         lock=read(resource),
         allow_outage=allow_outage,
         pending=snapshot.pending.reasons(),

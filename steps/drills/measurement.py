@@ -9,10 +9,12 @@ import dataclasses
 import gzip
 import json
 import os
+from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from steps.clients.s3.bucket import Bucket
 from steps.cluster.topology import Member, View
 from steps.core.declare import artifact, outputs_folder, parameter
 from steps.core.errors import BadParameters, StepError
@@ -270,13 +272,8 @@ def keep(path: Path) -> None:
     executor collects the outputs while the step is still ending the fault and has not written the file yet
     (`signalContainers` in workflow/controller/pod/queue.go; observed with 4.1.2).
     """
-    from steps.clients.s3.bucket import Bucket
-
     try:
-        bucket = Bucket.from_environment(connections=1)
-        try:
+        with closing(Bucket.from_environment(connections=1)) as bucket:
             bucket.put(f"{os.environ['TIPHYS_ARTIFACT_FOLDER']}/{path.name}", path.read_bytes())
-        finally:
-            bucket.close()
     except (StepError, KeyError, OSError) as error:
         log("measurement-upload-failed", why=f"{type(error).__name__}: {error}")

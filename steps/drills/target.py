@@ -12,6 +12,7 @@ import mysql.connector
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
 from steps.cluster.cluster_set import read_cluster_set
+from steps.cluster.operator.diagnostics import ROUTER_ATTRIBUTES_SQL, ROUTER_VERSIONS_SQL
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import Refused, Temporary
 from steps.drills.faults.evidence import Target
@@ -126,7 +127,7 @@ def _published(connection: Connection, key: str) -> Iterator[str]:
     Some Router versions do not publish their settings.
     """
     try:
-        rows = query(connection, "SELECT attributes FROM mysql_innodb_cluster_metadata.v2_routers")
+        rows = query(connection, ROUTER_ATTRIBUTES_SQL)
     except mysql.connector.Error:
         return
     for row in rows:
@@ -144,7 +145,7 @@ def read_versions(context: FaultContext, primary: Member) -> dict[str, str]:
     versions = {"MySQL": primary.version, "Tiphys": version("tiphys")}
     try:
         with session(primary.address, SERVER_PORT, context.credentials, what=primary.pod) as connection:
-            rows = query(connection, "SELECT DISTINCT version FROM mysql_innodb_cluster_metadata.v2_routers")
+            rows = query(connection, ROUTER_VERSIONS_SQL)
             if routers := ", ".join(sorted(str(row[0]) for row in rows if row[0])):
                 versions["Router"] = routers
     except Exception:  # The versions are only informational, so a failed query must not fail the drill.

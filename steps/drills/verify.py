@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from steps.core.declare import artifact, input_file, outputs_folder, parameter, step, target_options
+from steps.core.errors import BadParameters
 from steps.drills import options
 from steps.drills.measurement import FILE as MEASUREMENT
-
-if TYPE_CHECKING:
-    from steps.drills.measurement import Measurement
+from steps.drills.measurement import Measurement, load
+from steps.drills.workload import verification
 
 FILE = "verification.json"
 
@@ -28,10 +27,6 @@ class VerifyOutputs:
 @input_file("--measurement", MEASUREMENT, "Measurement file written by drill-measure.")
 def drill_verify(namespace: str, cluster: str, keep_ledger: bool, measurement: Path) -> VerifyOutputs:
     """Wait for the members to catch up, then check that each has every acknowledged write."""
-    from steps.core.errors import BadParameters
-    from steps.drills.measurement import load
-    from steps.drills.workload import verification
-
     measured = load(measurement)
     if measured.cluster != cluster:
         raise BadParameters(f"{measurement} was measured on cluster {measured.cluster!r}, not on {cluster!r}")

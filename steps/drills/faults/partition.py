@@ -18,6 +18,7 @@ from steps.clients.kube.owner import owner_of
 from steps.clients.kube.scheduling import selector_matches
 from steps.clients.mysql.connection import SERVER_PORT
 from steps.cluster.client import Kube
+from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.cluster_lock import now
 from steps.core.errors import StepError
 from steps.core.polling import poll
@@ -161,8 +162,6 @@ def policy_name(run: str) -> str:
 
 def policy(context: FaultContext, pod: str) -> Object:
     """Return the NetworkPolicy that isolates a pod, with the drill's Workflow as its owner."""
-    from steps.cluster.locks import cluster_lock
-
     lock = cluster_lock.read(context.kube.cluster(context.cluster))
     annotations = {EXPIRES: lock.expires} if lock is not None and lock.expires else {}
     metadata: Object = {

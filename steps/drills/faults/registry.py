@@ -62,7 +62,19 @@ class Switchover(Fault):
         return Proof(snapshot.at, snapshot.at, f"the primary changed from {target.pod} to {new_name}")
 
 
-class DeletePod(Fault):
+class _GracefulShutdown(Fault):
+    """A fault that gives the server its pod's grace period to shut down."""
+
+    def termination_seconds(self, target: Target) -> float:
+        """Return the pod's grace period, which includes the time of its preStop hook."""
+        return float(target.grace_seconds)
+
+    def detection_timeout(self, target: Target) -> float:
+        """Return the pod's grace period plus a margin, because the server must stop before it is replaced."""
+        return self.termination_seconds(target) + 30.0
+
+
+class DeletePod(_GracefulShutdown):
     """Deletes the primary's pod gracefully, to show how an eviction or a node drain affects clients."""
 
     name = "delete-pod"
@@ -70,14 +82,6 @@ class DeletePod(Fault):
 
     def describe(self, target: Target) -> str:
         return f"delete pod {target.pod} through the API with its own grace period of {target.grace_seconds} s"
-
-    def termination_seconds(self, target: Target) -> float:
-        """Return the pod's grace period, which includes the time of its preStop hook."""
-        return float(target.grace_seconds)
-
-    def detection_timeout(self, target: Target) -> float:
-        """Return the pod's grace period plus a margin, because the pod must terminate before it is replaced."""
-        return self.termination_seconds(target) + 30.0
 
     def inject(self, context: FaultContext, target: Target) -> None:
         """Delete the pod by its UID, so that a replacement with the same name is not deleted."""
@@ -110,7 +114,7 @@ class Crash(_ServerExit):
         signal_server(context, target, KILL)
 
 
-class RestartContainer(_ServerExit):
+class RestartContainer(_GracefulShutdown, _ServerExit):
     """Shuts down mysqld on the primary cleanly, to show how a server restart affects clients."""
 
     name = "restart-container"
@@ -118,14 +122,6 @@ class RestartContainer(_ServerExit):
 
     def describe(self, target: Target) -> str:
         return f"kill -15 of mysqld in container mysql of {target.pod}, which shuts it down and restarts the container"
-
-    def termination_seconds(self, target: Target) -> float:
-        """Return the pod's grace period, which is how long a server may take to shut down."""
-        return float(target.grace_seconds)
-
-    def detection_timeout(self, target: Target) -> float:
-        """Return how long to wait for proof of the restart: the pod's grace period plus a margin."""
-        return self.termination_seconds(target) + 30.0
 
     def inject(self, context: FaultContext, target: Target) -> None:
         """Send SIGTERM to mysqld. This works even if mysqld is PID 1, because mysqld has a handler for the signal."""

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import json
 import os
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
+from steps.clients.s3.bucket import Bucket
 from steps.core.declare import artifact, outputs_folder, parameter, step
 from steps.core.log import log
+from steps.drills import measurement
 from steps.drills.measurement import FILE as MEASUREMENT
+from steps.drills.report.result import evaluate
+from steps.drills.report.step import write
 from steps.drills.verify import FILE as VERIFICATION
-
-if TYPE_CHECKING:
-    from steps.clients.s3.bucket import Bucket
+from steps.drills.workload import verification as verifications
 
 FILES = ("report.html", "report.json", "report.xml")
 
@@ -33,13 +35,8 @@ class LateReportOutputs:
 @step("drill-late-report")
 def drill_late_report() -> LateReportOutputs:
     """Write the report of a drill that was stopped before its report step, if a measurement exists."""
-    from steps.clients.s3.bucket import Bucket
-
-    bucket = Bucket.from_environment(connections=1)
-    try:
+    with closing(Bucket.from_environment(connections=1)) as bucket:
         return late_report(bucket, os.environ.get("TIPHYS_ARTIFACT_FOLDER", ""), outputs_folder())
-    finally:
-        bucket.close()
 
 
 def late_report(bucket: Bucket, source: str, folder: Path) -> LateReportOutputs:
@@ -49,11 +46,6 @@ def late_report(bucket: Bucket, source: str, folder: Path) -> LateReportOutputs:
         source: The run's folder in the bucket.
         folder: Local directory for the report.
     """
-    from steps.drills import measurement
-    from steps.drills.report.result import evaluate
-    from steps.drills.report.step import write
-    from steps.drills.workload import verification as verifications
-
     stored_keys = bucket.keys(f"{source}/")
     if f"{source}/{FILES[1]}" in stored_keys:
         log("report-skipped", why="the drill already has a report")

@@ -10,10 +10,14 @@ from pathlib import Path
 from steps.core.declare import artifact, input_file, outputs_folder, parameter, step
 from steps.core.log import log
 from steps.core.report.verdict import ERRORS
+from steps.drills import measurement as measurements
 from steps.drills import options
 from steps.drills.measurement import FILE as MEASUREMENT
+from steps.drills.report import junit, page
+from steps.drills.report.result import Result, evaluate, to_json
 from steps.drills.verify import FILE as VERIFICATION
 from steps.drills.verify import write_verification
+from steps.drills.workload import verification as verifications
 
 
 @dataclass(frozen=True)
@@ -49,10 +53,6 @@ class DrillReportOutputs:
 )
 def drill_report(keep_ledger: bool, measurement: Path, verification: Path | None) -> DrillReportOutputs:
     """Verify every acknowledged write, determine the verdict, and write the report as HTML, JSON and JUnit XML."""
-    from steps.drills import measurement as measurements
-    from steps.drills.report.result import evaluate
-    from steps.drills.workload import verification as verifications
-
     folder, measured = outputs_folder(), measurements.load(measurement)
     if verification is None:
         # Save the verification result to a file, so that the exit handler can write the report if this step stops.
@@ -72,9 +72,6 @@ def drill_report(keep_ledger: bool, measurement: Path, verification: Path | None
 
 def write(result: object, folder: Path) -> DrillReportOutputs:
     """Write the three reports into `folder` and return the step's outputs."""
-    from steps.drills.report import junit, page
-    from steps.drills.report.result import Result, to_json
-
     assert isinstance(result, Result)
     html, json_path, xml = folder / "report.html", folder / "report.json", folder / "report.xml"
     html.write_text(page.render(result))

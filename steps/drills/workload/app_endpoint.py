@@ -75,7 +75,7 @@ def find_app_endpoint(kube: Kube, cluster: str, app_url: str | None, *, verify_t
     url = app_url
     if url is None:
         resource = with_declared(kube, kube.cluster(cluster))
-        annotation = str((resource["metadata"].get("annotations") or {}).get(ANNOTATION) or "")
+        annotation = str(resource.annotations.get(ANNOTATION) or "")
         try:
             url = APP_URL.convert(annotation, None, None) if annotation else None
         except click.UsageError as error:

@@ -100,10 +100,10 @@ class Client(threading.Thread):
         self._run_id, self._endpoint, self._clock = run, endpoint, clock
         self._interval, self._offset = interval, offset
         self._stopped = threading.Event()
-        self._connection: Connection = None
+        self._connection: Connection | None = None
         self._server = ""
         self._under_way: tuple[int, float] | None = None
-        self._late: list[Any] = []
+        self._late: list[Connection] = []
 
     def run(self) -> None:
         due = self._clock() + self._offset
@@ -181,7 +181,7 @@ class Client(threading.Thread):
         """Wait for the response to a statement that timed out, and update its record if one arrives."""
         outcome, code = Outcome.ACKNOWLEDGED, 0
         try:
-            connection._handle_result(connection._socket.recv(LATE_SECONDS))
+            connection._handle_result(_socket_of(connection).recv(LATE_SECONDS))
         except (mysql.connector.Error, OSError, AttributeError) as error:
             code = getattr(error, "errno", None) or -1
             outcome = outcome_of_error(code, sent=True, from_server=getattr(error, "sqlstate", None) is not None)
@@ -216,9 +216,14 @@ class Client(threading.Thread):
             self._connection = None
 
 
+def _socket_of(connection: Connection) -> Any:
+    """Return the driver's private socket wrapper. It is None after the connection was closed."""
+    return connection._socket
+
+
 def _was_closed(connection: Connection) -> bool:
     """Return whether the peer has closed an idle connection, so that the client can reconnect before it writes."""
-    readable, _, _ = select.select([connection._socket.sock], [], [], 0)
+    readable, _, _ = select.select([_socket_of(connection).sock], [], [], 0)
     return bool(readable)
 
 

@@ -7,7 +7,6 @@ import time
 
 from steps.backups.status.backups import BackupStatus, backup_status, read_backups
 from steps.backups.status.max_age import read_backup_limit
-from steps.clients.kube.pods import name_of
 from steps.cluster import client
 from steps.cluster.health.declared import judge_missing
 from steps.cluster.health.finding import CRITICAL
@@ -37,10 +36,10 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     started = polling.now()
     kube = client.connect(namespace)
     listed_at = int(time.time())
-    declarations, existing = read_declarations(kube), kube.all("innodbclusters")
-    resources = [declarations.apply(item) for item in existing if not item["metadata"].get("deletionTimestamp")]
+    declarations, existing = read_declarations(kube), kube.clusters()
+    resources = [declarations.apply(item) for item in existing if not item.is_being_deleted]
     # Skip the scratch clusters of backup verifications, which exist for only a few minutes.
-    by_name = {name_of(item): item for item in resources if SCRATCH_LABEL not in (item["metadata"].get("labels") or {})}
+    by_name = {item.name: item for item in resources if SCRATCH_LABEL not in item.labels}
     if not by_name:
         log("clusters-not-found", namespace=namespace)
     backups = read_backups(resources)

@@ -9,7 +9,7 @@ from datetime import datetime
 from urllib.parse import unquote
 
 from steps.core.errors import BadParameters
-from steps.runs.incidents.start import parse_time
+from steps.runs.incidents.start import parse_event_time
 
 FORMAT = "NAMESPACE,POD,STATEFULSET,ALERT,START,COUNT"
 
@@ -45,7 +45,7 @@ def parse_alerts(text: str) -> list[Alert]:
                 f"The entry {entry!r:.100} is not in the form {FORMAT}. To send alerts, use the webhook /alertmanager."
             )
         namespace, pod, statefulset, name, started, count = fields
-        alerts.append(Alert(namespace, pod, statefulset, name, parse_time(started), int(count)))
+        alerts.append(Alert(namespace, pod, statefulset, name, parse_event_time(started), int(count)))
     return alerts
 
 

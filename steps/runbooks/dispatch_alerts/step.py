@@ -17,6 +17,7 @@ from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import has_not_started
 from steps.cluster import client
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.core.declare import option, parameter, step
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
@@ -26,10 +27,9 @@ from steps.runbooks.dispatch_alerts import rules
 from steps.runbooks.dispatch_alerts.mapping import MAPPING, Action, AlertSettings, parse_settings
 from steps.runbooks.dispatch_alerts.payload import FORMAT, Alert, describe, parse_alerts
 from steps.runbooks.dispatch_alerts.rules import RULES
-from steps.runs.incidents.own_runs import arguments_of
 from steps.runs.incidents.start import REPORT, Request, start_once
 from steps.runs.incidents.targets import cluster_of, why_excluded
-from steps.runs.schedules.start import TEMPLATE_LABEL
+from steps.runs.manifest import TEMPLATE_LABEL, arguments_of
 
 NAME = "dispatch-alerts"
 TRIGGER = "alertmanager"
@@ -105,30 +105,30 @@ def _take_over_waiting_runs(kube: Kube, workflow: str, progress: _Progress) -> b
 
 def _dispatch(kube: Kube, alerts: Sequence[Alert], progress: _Progress) -> None:
     settings = _read_settings(kube)
-    clusters = {name_of(cluster): cluster for cluster in kube.all("innodbclusters")}
+    clusters = {cluster.name: cluster for cluster in kube.clusters()}
     groups: dict[tuple[str, Action], list[Alert]] = {}
     ignored: dict[str, list[Alert]] = {}
     for alert in alerts:
         cluster = cluster_of(clusters.values(), alert.pod, alert.statefulset)
-        if (why := _why_ignored(alert, cluster, kube.namespace)) or cluster is None:
-            ignored.setdefault(why, []).append(alert)
+        if (reason := _why_ignored(alert, cluster, kube.namespace)) or cluster is None:
+            ignored.setdefault(reason, []).append(alert)
             continue
         progress.problems += [*settings.problems.get(None, []), *settings.problems.get(alert.name, [])]
         action = settings.actions.get(alert.name)
         if action is None or action.report:
-            groups.setdefault((name_of(cluster), Action(REPORT)), []).append(alert)
+            groups.setdefault((cluster.name, Action(REPORT)), []).append(alert)
         if action is not None:
-            groups.setdefault((name_of(cluster), action), []).append(alert)
-    for why, group in ignored.items():
+            groups.setdefault((cluster.name, action), []).append(alert)
+    for reason, group in ignored.items():
         progress.ignored += sum(alert.count for alert in group)
-        log("alerts-ignored", why=why, alerts=describe(group))
+        log("alerts-ignored", why=reason, alerts=describe(group))
     # Start incident reports before any other runbook, which might destroy the evidence of the failure.
     for (name, action), group in sorted(groups.items(), key=lambda item: item[0][1].runbook != REPORT):
         if not _start(kube, clusters[name], action, group, settings.quiet, progress) and action.runbook != REPORT:
             _start(kube, clusters[name], Action(REPORT), group, settings.quiet, progress)
 
 
-def _why_ignored(alert: Alert, cluster: Object | None, namespace: str) -> str:
+def _why_ignored(alert: Alert, cluster: Cluster | None, namespace: str) -> str:
     if alert.namespace != namespace:
         return f"the label namespace is not {namespace}"
     if cluster is None:
@@ -139,7 +139,7 @@ def _why_ignored(alert: Alert, cluster: Object | None, namespace: str) -> str:
 
 
 def _start(
-    kube: Kube, cluster: Object, action: Action, alerts: Sequence[Alert], quiet: timedelta, progress: _Progress
+    kube: Kube, cluster: Cluster, action: Action, alerts: Sequence[Alert], quiet: timedelta, progress: _Progress
 ) -> bool:
     """Start the runbook of `action`, unless the alerts belong to the last recorded incident.
 
@@ -157,7 +157,7 @@ def _start(
     except Temporary:
         raise
     except StepError as error:
-        progress.problems.append(f"{action.runbook} for {name_of(cluster)}: {error}")
+        progress.problems.append(f"{action.runbook} for {cluster.name}: {error}")
         return False
     progress.runs += [run] if run else []
     return True

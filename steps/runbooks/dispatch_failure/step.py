@@ -7,16 +7,15 @@ from datetime import UTC, datetime, timedelta
 
 import click
 
-from steps.clients.kube.api import Object
-from steps.clients.kube.pods import name_of
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.policy.declared import may_be_on
+from steps.cluster.resource import Cluster
 from steps.core.declare import option, parameter, step
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME, Text
 from steps.runs.incidents import own_runs
-from steps.runs.incidents.start import QUIET, Incident, Request, parse_time, start_once
+from steps.runs.incidents.start import QUIET, Incident, Request, parse_event_time, start_once
 from steps.runs.incidents.targets import INCIDENTS_LABEL, cluster_of, why_excluded
 
 NAME = "dispatch-failure"
@@ -92,32 +91,32 @@ def dispatch_failure(
     Nothing is started if a Tiphys run caused the failure, or if the incident already has a report.
     """
     kube, now = client.connect(namespace), datetime.now(UTC)
-    stamp = parse_time(at or "")
+    stamp = parse_event_time(at or "")
     time = min(stamp - timedelta(seconds=grace_seconds), now) if stamp else now
-    failure = Failure(pod, change, time, parse_time(ready_since or ""))
-    cluster = cluster_of(kube.all("innodbclusters"), pod)
-    why = _why_skipped(kube, cluster, failure) if cluster else "the pod belongs to no existing cluster"
-    if why or cluster is None:
-        log("failure-ignored", pod=pod, why=why)
-        return DispatchFailureOutputs("", why)
+    failure = Failure(pod, change, time, parse_event_time(ready_since or ""))
+    cluster = cluster_of(kube.clusters(), pod)
+    skipped = _why_skipped(kube, cluster, failure) if cluster else "the pod belongs to no existing cluster"
+    if skipped or cluster is None:
+        log("failure-ignored", pod=pod, why=skipped)
+        return DispatchFailureOutputs("", skipped)
     reason = f"{CHANGES[change].format(pod=pod)} at {time:%Y-%m-%d %H:%M:%S} UTC."
     run = start_once(kube, Request(cluster, TRIGGER, time, {"reason": reason}), failure.is_separate_from, extend=True)
     return DispatchFailureOutputs(run, "" if run else "the incident already has a report")
 
 
-def _why_skipped(kube: Kube, cluster: Object, failure: Failure) -> str:
-    if why := why_excluded(cluster):
-        return why
+def _why_skipped(kube: Kube, cluster: Cluster, failure: Failure) -> str:
+    if reason := why_excluded(cluster):
+        return reason
     if not may_be_on(kube, cluster, INCIDENTS_LABEL):
         return f'the cluster does not have the label {INCIDENTS_LABEL}: "on"'
-    if failure.at + own_runs.MARGIN < datetime.fromisoformat(cluster["metadata"]["creationTimestamp"]):
+    if failure.at + own_runs.MARGIN < cluster.created_at:
         return "the pod belonged to a deleted cluster of the same name"
     ordinal = failure.pod.rpartition("-")[2]
-    if failure.change == "deleted" and ordinal.isdecimal() and int(ordinal) >= cluster["spec"].get("instances", 1):
+    if failure.change == "deleted" and ordinal.isdecimal() and int(ordinal) >= cluster.server_count:
         return "the cluster was scaled down"
     runs, at = kube.all("workflows"), failure.at
     run = own_runs.lock_holder(cluster, runs, at)
-    run = run or own_runs.active_run(runs, name_of(cluster), own_runs.RESTARTING_STEPS, at, at)
+    run = run or own_runs.active_run(runs, cluster.name, own_runs.RESTARTING_STEPS, at, at)
     if not run and failure.change == "evicted":
         # Also check the drain drills of other clusters, because a drain evicts every pod on the node.
         run = own_runs.active_run(runs, None, {own_runs.DRAIN}, at, at)

@@ -9,10 +9,13 @@ from steps.core.declare import step, target_options
 from steps.core.termination import stop_on_sigterm
 from steps.drills import options
 from steps.drills.faults.registry import get_fault
+from steps.drills.guards import read_facts
 from steps.drills.measurement import MeasureOutputs, save_outputs
 from steps.drills.parameters import DrillParameters
+from steps.drills.run import Drill
 from steps.drills.workload.app_endpoint import app_url as app_url_option
 from steps.drills.workload.app_endpoint import app_verify_tls as app_verify_tls_option
+from steps.drills.workload.app_endpoint import find_app_endpoint
 
 
 @step("drill-measure")
@@ -63,9 +66,6 @@ def drill_measure(
     the report.
     """
     from steps.cluster.client import connect
-    from steps.drills.guards import read_facts
-    from steps.drills.run import Drill
-    from steps.drills.workload.app_endpoint import find_app_endpoint
 
     kube = connect(namespace)
     app_endpoint = find_app_endpoint(kube, cluster, app_url, verify_tls=app_verify_tls)

@@ -4,14 +4,18 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from steps.backups.status.backups import backup_status, judge_backups, read_backups
 from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.options import workflow as workflow_option
+from steps.cluster.policy.declared import with_declared
 from steps.core.declare import parameter, step, target_options
 from steps.core.log import log
 from steps.drills import options
 from steps.drills.faults.registry import get_fault
 from steps.drills.workload.app_endpoint import app_url as app_url_option
 from steps.drills.workload.app_endpoint import app_verify_tls as app_verify_tls_option
+from steps.drills.workload.app_endpoint import find_app_endpoint
+from steps.drills.workload.http_clients import require_answers
 
 
 @dataclass(frozen=True)
@@ -43,13 +47,9 @@ def drill_preflight(
     dry_run: bool,
 ) -> DrillPreflightOutputs:
     """Check that a drill is allowed and safe, and show its plan. A dry run ends after this step."""
-    from steps.backups.status.backups import backup_status, judge_backups, read_backups
     from steps.cluster.client import connect
-    from steps.cluster.policy.declared import with_declared
     from steps.drills.guards import describe_plan, read_facts, require_safe
     from steps.drills.target import choose_target, require_preconditions
-    from steps.drills.workload.app_endpoint import find_app_endpoint
-    from steps.drills.workload.http_clients import require_answers
 
     kube = connect(namespace)
     facts, context = read_facts(kube, cluster, workflow, allow_outage=allow_outage)

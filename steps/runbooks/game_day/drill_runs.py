@@ -1,18 +1,19 @@
-"""Creates the Workflows of a game day's drills. A restarted step finds them by name instead of recreating them."""
+"""Creates the Workflows of a game day's drills, and reads their reports. A restarted step finds them by name."""
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
-from steps.clients.kube.workflows import instance_labels, is_over, phase_of
+from steps.clients.kube.workflows import is_over, phase_of
 from steps.cluster.client import Kube
 from steps.core.errors import Refused
 from steps.core.log import log
 from steps.drills.stop_drills import LABEL, OWNER_UID
 from steps.runbooks.game_day.plan import Entry, child_name
 from steps.runbooks.game_day.state import State
-
-TTL = {"secondsAfterSuccess": 7 * 86400, "secondsAfterFailure": 30 * 86400}
+from steps.runs.manifest import run_manifest
 
 
 def manifest(state: State, uid: str, number: int, entry: Entry, parent: Object | None = None) -> Object:
@@ -29,28 +30,11 @@ def manifest(state: State, uid: str, number: int, entry: Entry, parent: Object |
     parameters = {**entry.given, "cluster": state.cluster}
     if entry.template == "failover-drill":
         parameters["fault"] = entry.fault
-    labels = {
-        "app.kubernetes.io/part-of": "tiphys",
-        "tiphys.dev/trigger": "game-day",
-        "tiphys.dev/cluster": state.cluster,
-        "tiphys.dev/template": entry.template,
-        LABEL: state.game_day,
-        **instance_labels(parent),
-    }
-    return {
-        "apiVersion": "argoproj.io/v1alpha1",
-        "kind": "Workflow",
-        "metadata": {
-            "name": child_name(state.game_day, number, entry.fault),
-            "labels": labels,
-            "annotations": {OWNER_UID: uid},
-        },
-        "spec": {
-            "workflowTemplateRef": {"name": entry.template},
-            "arguments": {"parameters": [{"name": key, "value": value} for key, value in sorted(parameters.items())]},
-            "ttlStrategy": dict(TTL),
-        },
-    }
+    name = child_name(state.game_day, number, entry.fault)
+    run = run_manifest(name, entry.template, "game-day", parameters, parent)
+    run["metadata"]["labels"][LABEL] = state.game_day
+    run["metadata"]["annotations"] = {OWNER_UID: uid}
+    return run
 
 
 def start(kube: Kube, workflow: Object) -> Object:
@@ -79,7 +63,5 @@ def set_owner(kube: Kube, parent: Object, child: Object) -> None:
     metadata = parent["metadata"]
     owner = {key: parent[key] for key in ("apiVersion", "kind")} | {"name": metadata["name"], "uid": metadata["uid"]}
     if not child["metadata"].get("ownerReferences"):
-        try:
+        with suppress(NotFound):
             kube.patch("workflows", str(child["metadata"]["name"]), {"metadata": {"ownerReferences": [owner]}})
-        except NotFound:
-            return

@@ -5,9 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from steps.clients.kube.kubectl import kubectl
+from steps.cluster.policy.declared import read_declarations
+from steps.cluster.policy.production import is_production
 from steps.core.declare import parameter, step, target_options
 from steps.core.errors import Refused
 from steps.core.log import log
+from steps.core.report.text import DRY_RUN
+from steps.core.report.verdict import count
 from steps.runbooks.game_day import options
 
 
@@ -29,9 +33,6 @@ def game_day_preflight(
 ) -> GameDayPreflightOutputs:
     """Check the list of drills and the cluster, and show the plan. A dry run ends after this step."""
     from steps.cluster.client import connect
-    from steps.cluster.policy.declared import read_declarations
-    from steps.cluster.policy.production import is_production
-    from steps.core.report.verdict import count
     from steps.drills.guards import ALLOWED_LABEL, is_switched_off, kill_switch_message, read_kill_switch
     from steps.runbooks.game_day import plan
     from steps.runbooks.game_day.steady_state import check_steady_state
@@ -40,7 +41,7 @@ def game_day_preflight(
     kube = connect(namespace)
     declarations = read_declarations(kube)
     resource = declarations.apply(kube.cluster(cluster))
-    labels = resource["metadata"].get("labels") or {}
+    labels = resource.labels
     missing = [
         name for name in sorted({entry.template for entry in entries}) if not kube.find("workflowtemplates", name)
     ]
@@ -60,7 +61,7 @@ def game_day_preflight(
         raise Refused.because(reasons)
     production = is_production(labels)
     drill_list = ", ".join(f"{number}. {entry.label}" for number, entry in enumerate(entries, 1))
-    opening = "Dry run, nothing was changed. This game day would run" if dry_run else "This game day runs"
+    opening = f"{DRY_RUN} This game day would run" if dry_run else "This game day runs"
     approval = " A single approval at the start covers all drills." if production else ""
     text = (
         f"{opening} {count(len(entries), 'drill')} on cluster {cluster}: {drill_list}. Each drill waits for a steady "

@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 import json
+from contextlib import closing
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
 
+from steps.clients.s3.bucket import Bucket
 from steps.core.declare import artifact, outputs_folder, parameter, step, target_options
+from steps.core.errors import BadParameters
 from steps.core.log import log
-from steps.core.report.verdict import ERRORS
-from steps.runbooks.game_day import options
-
-if TYPE_CHECKING:
-    from steps.clients.s3.bucket import Bucket
-    from steps.runbooks.game_day.result import GameDayOptions, Result
-    from steps.runbooks.game_day.state import State
+from steps.core.report.verdict import ERRORS, Outcome
+from steps.drills.report.late_step import LateReportOutputs, read_verdict
+from steps.runbooks.game_day import collect, history, junit, options, page, state
+from steps.runbooks.game_day.result import GameDayOptions, Result, evaluate, records_of, to_json
+from steps.runbooks.game_day.state import State
+from steps.runbooks.game_day.stop import finalize
 
 
 @dataclass(frozen=True)
@@ -32,16 +33,8 @@ class GameDayReportOutputs:
 
 
 @dataclass(frozen=True)
-class GameDayLateReportOutputs:
+class GameDayLateReportOutputs(LateReportOutputs):
     """Outputs of the `game-day-late-report` step. The files are None if the step wrote no report."""
-
-    made: bool = parameter("Whether this step wrote a report.")
-    verdict: str = parameter(
-        "Verdict in the run's report: PASS, FAIL, INVALID or ABORTED. Empty if there is no report.", is_global=True
-    )
-    html: Path | None = artifact("HTML report.", "report.html")
-    json: Path | None = artifact("JSON report.", "report.json")
-    xml: Path | None = artifact("JUnit XML report.", "report.xml")
 
 
 @step("game-day-report")
@@ -61,20 +54,12 @@ def game_day_report(
     regression_floor_seconds: float,
 ) -> GameDayReportOutputs:
     """Evaluate a game day, write its report and add its drills to the history. The exit code reflects the verdict."""
-    from steps.clients.s3.bucket import Bucket
-    from steps.core.errors import BadParameters
-    from steps.runbooks.game_day import state
-    from steps.runbooks.game_day.result import GameDayOptions
-
     criteria = GameDayOptions(min_score, fail_on_regression, regression_percent, regression_floor_seconds)
-    bucket = Bucket.from_environment(connections=4)
-    try:
+    with closing(Bucket.from_environment(connections=4)) as bucket:
         day_state = state.load(bucket, workflow)
         if day_state is None:
             raise BadParameters(f"The bucket has no saved state for game day {workflow}. Run game-day-run first.")
         outputs, result = make(bucket, day_state, criteria, outputs_folder())
-    finally:
-        bucket.close()
     if error := ERRORS.get(result.outcome):
         raise error(f"{result.outcome}: {' '.join(result.reasons)}", outputs=outputs)
     return outputs
@@ -97,16 +82,10 @@ def game_day_late_report(
     regression_floor_seconds: float,
 ) -> GameDayLateReportOutputs:
     """Write the report of a game day that started but was stopped before its report step."""
-    from steps.clients.s3.bucket import Bucket
     from steps.cluster.client import connect
-    from steps.drills.report.late_step import read_verdict
-    from steps.runbooks.game_day import state
-    from steps.runbooks.game_day.result import GameDayOptions
-    from steps.runbooks.game_day.stop import finalize
 
     criteria = GameDayOptions(min_score, fail_on_regression, regression_percent, regression_floor_seconds)
-    bucket = Bucket.from_environment(connections=4)
-    try:
+    with closing(Bucket.from_environment(connections=4)) as bucket:
         day_state = state.load(bucket, workflow)
         if day_state is None:
             log("report-skipped", why="the game day had not started")
@@ -119,18 +98,12 @@ def game_day_late_report(
         state.save(bucket, day_state)
         outputs, _ = make(bucket, day_state, criteria, outputs_folder())
         return GameDayLateReportOutputs(True, outputs.verdict, outputs.html, outputs.json, outputs.xml)
-    finally:
-        bucket.close()
 
 
 def make(
     bucket: Bucket, day_state: State, criteria: GameDayOptions, folder: Path
 ) -> tuple[GameDayReportOutputs, Result]:
     """Evaluate a game day, update the drill history, and write the HTML, JSON and JUnit reports to `folder`."""
-    from steps.core.report.verdict import Outcome
-    from steps.runbooks.game_day import collect, history, junit, page, state
-    from steps.runbooks.game_day.result import evaluate, records_of, to_json
-
     reports = {number: collect.report_of(bucket, child) for number, child in day_state.children.items()}
     for record in records_of(day_state, reports).values():
         history.write(bucket, record)

@@ -9,24 +9,35 @@ from __future__ import annotations
 import math
 import os
 from collections.abc import Callable
+from contextlib import closing
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 import click
 
-from steps.clients.kube.workflows import FAILED
+from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Conflict, Unreachable
+from steps.clients.kube.workflows import (
+    FAILED,
+    artifact_key,
+    is_over,
+    phase_of,
+    resume_patch,
+    running_steps,
+    suspended_nodes,
+)
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.client import Kube
 from steps.core import polling
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
-from steps.runbooks.game_day import options
+from steps.drills import stop_drills
+from steps.drills.guards import is_switched_off, kill_switch_message, read_kill_switch
+from steps.drills.stop_drills import stopping
+from steps.runbooks.game_day import drill_runs, options, plan, state
+from steps.runbooks.game_day.collect import report_of
+from steps.runbooks.game_day.state import DrillRun, State, now
 from steps.runbooks.game_day.steady_state import ClusterStatus, check_steady_state, wait_until_steady
-
-if TYPE_CHECKING:
-    from steps.clients.kube.api import Object
-    from steps.clients.s3.bucket import Bucket
-    from steps.cluster.client import Kube
-    from steps.runbooks.game_day.state import DrillRun, State
 
 PAUSE_SECONDS = 1.0
 STATUS_INTERVAL = 15.0
@@ -77,26 +88,21 @@ def game_day_run(
 
     The step succeeds even if drills fail or the game day is stopped. The report shows the outcome.
     """
-    from steps.clients.s3.bucket import Bucket
     from steps.cluster.client import connect
     from steps.core.termination import stop_on_sigterm
-    from steps.runbooks.game_day import plan, state
 
     stop_reason = stop_on_sigterm()
     entries = plan.read(drills, allow_outage=allow_outage)
-    bucket = Bucket.from_environment(connections=2)
-    try:
+    with closing(Bucket.from_environment(connections=2)) as bucket:
         stored = state.load(bucket, workflow)
         kube = connect(namespace)
         day_state = stored or state.State(workflow, namespace, cluster, state.now(), entries)
         if stored is None:
-            day_state.cluster_uid = str(kube.cluster(cluster)["metadata"]["uid"])
+            day_state.cluster_uid = kube.cluster(cluster).uid
         rules = Rules(on_failure, steady_limit_seconds, 60.0 * drill_limit_minutes, approved)
         day = GameDay(kube, bucket, day_state, rules, stop_reason)
         day.run()
         return GameDayRunOutputs(len(day_state.children), day_state.stopped)
-    finally:
-        bucket.close()
 
 
 class GameDay:
@@ -127,8 +133,6 @@ class GameDay:
         Raises:
             Temporary: This process must exit, but the game day was not stopped. A restarted step resumes it.
         """
-        from steps.runbooks.game_day.state import now
-
         state = self.state
         for number, entry in enumerate(state.entries, 1):
             if state.stopped or not self._wait_until_steady(number - 1):
@@ -154,8 +158,6 @@ class GameDay:
         log("game-day-ended", drills=len(state.children), of=len(state.entries), stopped=state.stopped)
 
     def _save(self) -> None:
-        from steps.runbooks.game_day import state
-
         state.save(self._bucket, self.state)
 
     def _wait_until_steady(self, after: int) -> bool:
@@ -180,9 +182,6 @@ class GameDay:
 
     def _run_drill(self, number: int) -> DrillRun:
         """Start a drill unless its Workflow already exists, and wait for the drill to finish."""
-        from steps.runbooks.game_day import drill_runs
-        from steps.runbooks.game_day.state import DrillRun
-
         state, entry = self.state, self.state.entries[number - 1]
         parent = self._parent()
         uid = str(parent["metadata"]["uid"]) if parent else state.game_day
@@ -202,10 +201,6 @@ class GameDay:
         return child
 
     def _follow(self, number: int, child: DrillRun) -> None:
-        from steps.clients.kube.errors import Unreachable
-        from steps.clients.kube.workflows import artifact_key, is_over, phase_of
-        from steps.drills import stop_drills
-
         logged_at = 0.0
         stop_by: float | None = None
         logged_activity = ""
@@ -252,9 +247,6 @@ class GameDay:
 
     def _approve(self, child: Object) -> bool:
         """Approve a waiting drill if the game day was approved, and return whether an approval was sent."""
-        from steps.clients.kube.errors import Conflict
-        from steps.clients.kube.workflows import resume_patch, suspended_nodes
-
         if not self._rules.approved or not suspended_nodes(child):
             return False
         name = str(child["metadata"]["name"])
@@ -267,15 +259,11 @@ class GameDay:
         return True
 
     def _verdict(self, child: DrillRun) -> str:
-        from steps.runbooks.game_day.collect import report_of
-
         report = report_of(self._bucket, child)
         return str(report["verdict"]) if report else "none"
 
     def _ended_reason(self) -> str:
         """Return a reason if the game day's Workflow was stopped or deleted, even if SIGTERM has not arrived yet."""
-        from steps.drills.stop_drills import stopping
-
         parent = self._parent()
         if parent is None:
             # If this step runs under Argo and its Workflow object is missing, the game day was deleted.
@@ -293,9 +281,6 @@ class GameDay:
         Raises:
             Temporary: This process must exit, but the game day was not stopped.
         """
-        from steps.drills.guards import is_switched_off, kill_switch_message, read_kill_switch
-        from steps.drills.stop_drills import stopping
-
         if reason := self._stop_reason():
             parent = self._parent()
             if parent is None or stopping(parent) or parent["metadata"].get("deletionTimestamp"):
@@ -315,8 +300,6 @@ class GameDay:
 
 def _activity(workflow: Object) -> str:
     """Describe what a drill's Workflow is currently doing, for the log."""
-    from steps.clients.kube.workflows import phase_of, running_steps, suspended_nodes
-
     if suspended_nodes(workflow):
         return f"waiting for approval: tiphys resume {workflow['metadata']['name']} -p approve=YES|NO"
     if steps := running_steps(workflow):

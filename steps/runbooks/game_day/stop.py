@@ -5,14 +5,16 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from steps.clients.kube.workflows import artifact_key, phase_of
+from steps.cluster.client import Kube
 from steps.core.declare import option, parameter, step
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
+from steps.drills import stop_drills
 from steps.runbooks.game_day import options
 
 if TYPE_CHECKING:
-    from steps.cluster.client import Kube
     from steps.runbooks.game_day.state import State
 
 LIMIT_SECONDS = 300.0
@@ -29,7 +31,6 @@ class GameDayStopOutputs:
 def game_day_stop(namespace: str, workflow: str) -> GameDayStopOutputs:
     """Stop a game day's running drills, and wait until each has rolled back its changes."""
     from steps.cluster.client import connect
-    from steps.drills import stop_drills
 
     running = stop_drills.stop_all(connect(namespace), workflow, LIMIT_SECONDS)
     if running:
@@ -43,7 +44,6 @@ def game_day_stop(namespace: str, workflow: str) -> GameDayStopOutputs:
 
 def finalize(kube: Kube, state: State) -> None:
     """Record each drill's outcome and mark the game day as stopped. Call this if `game-day-run` was killed."""
-    from steps.clients.kube.workflows import artifact_key, phase_of
     from steps.runbooks.game_day.drill_runs import set_owner
     from steps.runbooks.game_day.state import now
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from steps.clients.kube.pods import is_terminating, name_of, why_not_ready
+from steps.cluster.operator.names import MEMBERSHIP_ANNOTATION
 from steps.cluster.spec.source import lookup
 from steps.cluster.waiting import is_being_created, is_rejected
 from steps.core.timestamps import parse_time
@@ -72,7 +73,7 @@ class _History:
         self._created = {name_of(pod): parse_time(pod["metadata"].get("creationTimestamp")) for pod in evidence.servers}
         for pod in evidence.servers:
             with suppress(TypeError, ValueError, KeyError):
-                info = json.loads(lookup(pod, "metadata", "annotations", "mysql.oracle.com/membership-info"))
+                info = json.loads(lookup(pod, "metadata", "annotations", MEMBERSHIP_ANNOTATION))
                 if info["status"] == "ONLINE" and (at := parse_time(info["lastTransitionTime"])):
                     self._online.append((name_of(pod), at))
 

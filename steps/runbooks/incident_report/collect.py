@@ -11,9 +11,11 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.tls import SETTING
-from steps.cluster.client import Kube
+from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator import log as operator_log
+from steps.cluster.operator import names
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.references import references
 from steps.cluster.spec.source import lookup
 from steps.cluster.topology import server_addresses
@@ -57,7 +59,7 @@ class Collector:
         """Read every source of evidence. A source that cannot be read is listed in the result's `gaps`."""
         kube, cluster, gatherer = self._kube, self._cluster, Gatherer(self._seconds)
         start, at = gatherer.start, datetime.now(UTC)
-        reading_resource = start("InnoDBCluster", lambda: kube.get("innodbclusters", cluster))
+        reading_resource = start("InnoDBCluster", lambda: Cluster(kube.get(CLUSTERS, cluster)))
         reading_servers = start("Server pods", lambda: kube.servers(cluster))
         reading_routers = start("Router pods", lambda: kube.routers(cluster))
         reading_claims = start("Volume claims", lambda: kube.all("persistentvolumeclaims"))
@@ -74,10 +76,10 @@ class Collector:
         resource, routers = reading_resource.result(), reading_routers.result() or []
         reading_logs |= self._start_logs(gatherer, routers)
         pods = sorted({*Evidence(cluster, "", at, since, resource).expected_pods, *map(name_of, servers)})
-        claims = [f"datadir-{pod}" for pod in pods]
+        claims = [names.data_claim(pod) for pod in pods]
         reading_events = [
             start("Events", partial(self._events, name))
-            for name in (cluster, f"{cluster}-router", *pods, *claims, *map(name_of, routers))
+            for name in (cluster, names.router_deployment(cluster), *pods, *claims, *map(name_of, routers))
         ]
         reading_nodes = [
             start(
@@ -162,13 +164,11 @@ class Collector:
         spec = {key: lookup(node, "spec", key) for key in ("unschedulable", "taints")}
         return {"kind": "Node", "metadata": {"name": name}, "spec": spec, "status": status}
 
-    def _secret_names(self, resource: Object | None) -> list[str]:
+    def _secret_names(self, resource: Cluster | None) -> list[str]:
         spec = lookup(resource, "spec") or {}
         named = {name for kind, name in references(spec, optional=True) if kind == "Secret"}
-        named |= {
-            spec.get("secretName", ""),
-            *(f"{self._cluster}-{end}" for end in ("privsecrets", "router", "backup")),
-        }
+        generated = (names.admin_secret, names.router_secret, names.backup_secret)
+        named |= {spec.get("secretName", ""), *(secret_name(self._cluster) for secret_name in generated)}
         return sorted(filter(None, named))
 
     def _secret(self, name: str) -> set[str]:

@@ -8,6 +8,7 @@ from datetime import datetime
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.source import lookup
 from steps.cluster.topology import Topology, View, locate_members, majority_topology, server_addresses
 from steps.core.timestamps import parse_time
@@ -75,7 +76,7 @@ class Evidence:
     namespace: str
     at: datetime
     since: datetime
-    resource: Object | None = None
+    resource: Cluster | None = None
     servers: Sequence[Object] = ()
     routers: Sequence[Object] = ()
     claims: Sequence[Object] = ()

@@ -1,4 +1,4 @@
-"""Decides whether a Tiphys run caused a disruption."""
+"""Attributes a sign of failure to a Tiphys run, if the run can cause that kind of failure."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ from collections.abc import Sequence
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import OVER, nodes_of, phase_of
+from steps.clients.kube.workflows import OVER, phase_of
 from steps.cluster.locks.record import read_annotation
 from steps.cluster.spec.source import lookup
-from steps.core.parameters import spelling
 from steps.core.runbook import Disruption, declarations
 from steps.core.timestamps import parse_time
 from steps.runbooks.incident_report.evidence import Evidence
 from steps.runbooks.incident_report.signs import Kind, Sign, within
+from steps.runs.manifest import is_dry_run, step_nodes
 
 _SWITCH = {Kind.PRIMARY_SWITCHED}
 _RESTART = _SWITCH | {Kind.SHUT_DOWN, Kind.POD_DELETED, Kind.EVICTED}
@@ -41,13 +41,11 @@ def of_cluster(workflows: Sequence[Object], cluster: str) -> list[Object]:
     for workflow in workflows:
         specs = (lookup(workflow, "status", "storedWorkflowTemplateSpec"), workflow.get("spec"))
         values = {p["name"]: p.get("value") for spec in specs for p in lookup(spec, "arguments", "parameters") or []}
-        is_dry = spelling.normalize("boolean", str(values.get("dry-run"))) == "true"
-        if is_dry or values.get("cluster") != cluster:
+        if is_dry_run(values) or values.get("cluster") != cluster:
             continue
         steps = [
             {"name": node.get("templateName"), "startedAt": node.get("startedAt"), "finishedAt": node.get("finishedAt")}
-            for node in nodes_of(workflow).values()
-            if node.get("type") == "Pod"
+            for node in step_nodes(workflow)
         ]
         records.append(
             {

@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
+from steps.cluster.operator.names import data_claim
 from steps.cluster.spec.source import lookup
 from steps.core.timestamps import parse_time
 from steps.runbooks.incident_report import error_log, log_signs
@@ -177,7 +178,7 @@ def _replacements(evidence: Evidence, known: Sequence[Sign]) -> list[Sign]:
     claims = {name_of(claim): parse_time(claim["metadata"].get("creationTimestamp")) for claim in evidence.claims}
     for pod in evidence.servers:
         name, at = name_of(pod), parse_time(pod["metadata"].get("creationTimestamp"))
-        older = [claims.get(f"datadir-{name}"), parse_time(lookup(evidence.resource, "status", "createTime"))]
+        older = [claims.get(data_claim(name)), parse_time(lookup(evidence.resource, "status", "createTime"))]
         if at is None or not all(time and (at - time).total_seconds() > 60 for time in older):
             continue
         if not any(sign.pod == name and within(sign.at, at, 900, 5) for sign in known):

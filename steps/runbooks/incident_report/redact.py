@@ -10,6 +10,7 @@ from typing import Any
 from urllib.parse import quote
 
 from steps.clients.kube.api import Object
+from steps.cluster.operator.diagnostics import STATE_ANNOTATIONS, public_status
 from steps.cluster.spec.secrets import without_secrets
 from steps.cluster.spec.source import walk
 
@@ -38,13 +39,11 @@ _PATTERNS = [
     )
 ]
 _SECRET_NAME = re.compile(_WORD, re.IGNORECASE)
-_KEPT_ANNOTATIONS = re.compile(
-    r"mysql\.oracle\.com/(membership-info|cluster-info|mysql-operator-version)|kubectl\.kubernetes\.io/restartedAt"
-)
+_KEPT_ANNOTATIONS = re.compile(rf"{STATE_ANNOTATIONS}|kubectl\.kubernetes\.io/restartedAt")
 """Annotations whose values are kept in the report.
 
-The values of all other annotations are removed, because kubectl, kopf and the Tiphys lock may store a copy of the spec
-in them.
+The values of all other annotations are removed, because kubectl, the operator and the Tiphys lock may store a copy of
+the spec in them.
 """
 
 
@@ -84,8 +83,8 @@ class Redactor:
         cleaned = {**obj, "metadata": metadata}
         if "spec" in obj:
             cleaned["spec"], cleaned["removed"] = without_secrets(obj["spec"])
-        if "status" in obj:  # Drop `status.kopf`, where kopf may store a copy of the spec.
-            cleaned["status"] = {key: value for key, value in (obj["status"] or {}).items() if key != "kopf"}
+        if "status" in obj:
+            cleaned["status"] = public_status(obj["status"] or {})
         result: Object = self.data(cleaned)
         return result
 

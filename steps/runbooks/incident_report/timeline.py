@@ -9,6 +9,7 @@ from datetime import datetime
 
 from steps.clients.kube.pods import name_of
 from steps.cluster.operator import log as operator_log
+from steps.cluster.operator.diagnostics import log_message
 from steps.cluster.spec.source import lookup
 from steps.core.timestamps import parse_time
 from steps.runbooks.incident_report import error_log
@@ -147,5 +148,5 @@ def _runs(evidence: Evidence) -> Iterator[Entry]:
 def _operator(evidence: Evidence) -> Iterator[Entry]:
     for line in evidence.operator_log.splitlines():
         if at := operator_log.time_of(line):
-            text = re.sub(r"^\[?[\d:,. T-]+\]?:? *(kopf\.\S+ +)?", "", line)
+            text = log_message(line)
             yield Entry(at, "operator", ["log"], text, NOTE if _PROBLEM.search(line) else ROUTINE, is_retry=True)

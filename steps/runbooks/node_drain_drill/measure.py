@@ -10,10 +10,16 @@ from steps.core.declare import step, target_options
 from steps.core.errors import StepError
 from steps.core.termination import stop_on_sigterm
 from steps.drills import options
+from steps.drills.faults.drain.fault import DrainNode
+from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
+from steps.drills.faults.drain.spread import separate_members
+from steps.drills.guards import read_facts
 from steps.drills.measurement import MeasureOutputs, save_outputs
 from steps.drills.parameters import DrillParameters
+from steps.drills.run import Drill
 from steps.drills.workload.app_endpoint import app_url as app_url_option
 from steps.drills.workload.app_endpoint import app_verify_tls as app_verify_tls_option
+from steps.drills.workload.app_endpoint import find_app_endpoint
 from steps.runbooks.node_drain_drill import options as drain_options
 
 
@@ -77,12 +83,6 @@ def drain_measure(
     the report.
     """
     from steps.cluster.client import connect
-    from steps.drills.faults.drain.fault import DrainNode
-    from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
-    from steps.drills.faults.drain.spread import separate_members
-    from steps.drills.guards import read_facts
-    from steps.drills.run import Drill
-    from steps.drills.workload.app_endpoint import find_app_endpoint
 
     evicts_data = drain_options.may_evict("delete-emptydir-data", delete_emptydir_data, "empty-dir", empty_dir)
     evicts_unmanaged = drain_options.may_evict("force", force, "unmanaged", unmanaged)

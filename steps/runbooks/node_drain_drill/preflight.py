@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from steps.backups.status.backups import backup_status, judge_backups, read_backups
 from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.options import workflow as workflow_option
+from steps.cluster.policy.declared import with_declared
 from steps.core.declare import parameter, step, target_options
 from steps.core.log import log
 from steps.drills.workload.app_endpoint import app_url as app_url_option
 from steps.drills.workload.app_endpoint import app_verify_tls as app_verify_tls_option
+from steps.drills.workload.app_endpoint import find_app_endpoint
+from steps.drills.workload.http_clients import require_answers
 from steps.runbooks.node_drain_drill import options as drain_options
 
 
@@ -52,15 +56,11 @@ def drain_preflight(
     dry_run: bool,
 ) -> DrainPreflightOutputs:
     """Check that a node may be drained, and list the pods to evict. A dry run ends after this step."""
-    from steps.backups.status.backups import backup_status, judge_backups, read_backups
     from steps.cluster.client import connect
-    from steps.cluster.policy.declared import with_declared
     from steps.drills.faults.drain.fault import DrainNode
     from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
     from steps.drills.faults.drain.plan import plan
     from steps.drills.guards import read_facts, require_safe
-    from steps.drills.workload.app_endpoint import find_app_endpoint
-    from steps.drills.workload.http_clients import require_answers
 
     evicts_data = drain_options.may_evict("delete-emptydir-data", delete_emptydir_data, "empty-dir", empty_dir)
     evicts_unmanaged = drain_options.may_evict("force", force, "unmanaged", unmanaged)

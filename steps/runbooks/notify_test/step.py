@@ -8,6 +8,11 @@ from datetime import UTC, datetime
 from steps.core.declare import option, parameter, step
 from steps.core.errors import BadParameters, StepError
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
+from steps.runs.notify import delivery, senders, state
+from steps.runs.notify.message import INFORMATION
+from steps.runs.notify.network import applied
+from steps.runs.notify.run import Run
+from steps.runs.notify.wording import Wording
 
 
 @dataclass(frozen=True)
@@ -21,12 +26,7 @@ class NotifyTestOutputs:
 def notify_test(namespace: str, workflow: str) -> NotifyTestOutputs:
     """Send a test message to every destination, and request the heartbeat URL. Fail if any of these requests fails."""
     from steps.cluster.client import connect
-    from steps.runs.notify import delivery, senders, state
-    from steps.runs.notify.message import INFORMATION
-    from steps.runs.notify.network import applied
-    from steps.runs.notify.run import Run
     from steps.runs.notify.settings import HEARTBEAT_KEY, URLS_KEY, read_settings
-    from steps.runs.notify.wording import Wording
 
     kube, now = connect(namespace), datetime.now(UTC)
     settings = read_settings(kube)

@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any
 
+from steps.runs.manifest import arguments_of
+
 LABEL = "tiphys.dev/undelivered"
 """Label that marks a ConfigMap as a dead letter. Its value is the origin of the event."""
 
@@ -62,12 +64,11 @@ def matches_run(letter: DeadLetter, workflow: Mapping[str, Any]) -> bool:
     `letter` is the dead letter in which the Sensor recorded the event.
     """
     spec = workflow.get("spec") or {}
-    parameters = (spec.get("arguments") or {}).get("parameters") or []
     return (
         bool(letter.workflow)
         and workflow["metadata"]["name"] == letter.workflow
         and (spec.get("workflowTemplateRef") or {}).get("name") == letter.template
-        and {str(parameter["name"]): str(parameter.get("value", "")) for parameter in parameters} == letter.arguments
+        and arguments_of(workflow) == letter.arguments
     )
 
 

@@ -5,28 +5,37 @@ Leftovers occur because Argo's Terminate skips exit handlers, and because pods c
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
+from steps.backups.scratch import cluster as scratch_cluster
+from steps.clients.kube import cordon
+from steps.clients.kube.api import Object
+from steps.clients.kube.cordon import Cordon
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.workflows import OVER, phase_of
 from steps.clients.mysql.connection import Connection
-from steps.cluster.locks.cluster_lock import is_stale
+from steps.cluster.client import Kube
+from steps.cluster.group_mode import revert
+from steps.cluster.locks import cluster_lock, journal, multi_primary
+from steps.cluster.locks.cluster_lock import ClusterLock, is_stale
+from steps.cluster.resource import Cluster
+from steps.cluster.work_tables import remove_leftovers
 from steps.core import polling
 from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
 from steps.core.runbook import Declaration, lock_owner
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator
-
-    from steps.clients.kube.api import Object
-    from steps.clients.kube.cordon import Cordon
-    from steps.cluster.client import Kube
-    from steps.cluster.locks.cluster_lock import ClusterLock
+from steps.drills import stop_drills
+from steps.drills.faults import partition
+from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
+from steps.runbooks.reap import dead_letters
+from steps.runs.notify.sweep import sweeping
+from steps.runs.rollback import step as rollback
+from steps.runs.schedules.idle import resume_if_needed
 
 SCRATCH_TIMEOUT = 60.0
 """Timeout for deleting one scratch cluster, in addition to its pods' grace period.
@@ -60,7 +69,6 @@ def reap(namespace: str) -> ReapOutputs:
     runs did not send themselves.
     """
     from steps.cluster.client import connect
-    from steps.runs.notify.sweep import sweeping
 
     kube = connect(namespace)
     with sweeping(kube) as share_runs:
@@ -68,20 +76,10 @@ def reap(namespace: str) -> ReapOutputs:
 
 
 def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOutputs:
-    from steps.backups.scratch import cluster as scratch_cluster
-    from steps.clients.kube import cordon
-    from steps.cluster.group_mode import revert
-    from steps.cluster.locks import cluster_lock, journal, multi_primary
-    from steps.drills import stop_drills
-    from steps.drills.faults import partition
-    from steps.runbooks.reap import dead_letters
-    from steps.runs.rollback import step as undo
-    from steps.runs.schedules.idle import resume_if_needed
-
-    deadline = polling.now() + undo.PRIMARY_TIMEOUT
+    deadline = polling.now() + rollback.PRIMARY_TIMEOUT
     # List the clusters before the workflows, so that a run that has just locked a cluster is in the workflow list.
-    clusters = kube.all("innodbclusters")
-    cordons = [(node, _lock_of_node(note)) for node, note in _visible_cordons(kube)]
+    clusters = kube.clusters()
+    cordons = [(node, _lock_of_node(annotation)) for node, annotation in _visible_cordons(kube)]
     entries = journal.entries(kube)
     policies = [
         cluster_lock.ClusterLock(run, partition.Partition.name, "", expires=expires)
@@ -91,11 +89,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
     runs = kube.all("workflows")
     share_runs(runs)
     phases = {str(workflow["metadata"]["name"]): phase_of(workflow) for workflow in runs}
-    locks = {
-        str(item["metadata"]["name"]): lock
-        for item in clusters
-        if (lock := cluster_lock.read_annotation(item)) is not None
-    }
+    locks = {item.name: lock for item in clusters if (lock := cluster_lock.read_annotation(item)) is not None}
     all_locks = [*locks.values(), *(entry.lock for entry in entries), *(lock for _, lock in cordons), *policies]
     now = datetime.now(UTC)
     stale = {lock.workflow for lock in all_locks if is_stale(lock, phases, now)}
@@ -112,11 +106,11 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
             count += 1
     # Remove stale cordons and NetworkPolicies even if no cluster lock refers to them.
     # A cordon has no lock if the drill's cluster was deleted, or if the drill cordoned the node after its rollback.
-    for node, note in cordons:
-        if note.workflow in stale:
-            with errors.collect(node=node, workflow=note.workflow):
-                if change := cordon.release(kube, node, note.workflow):
-                    log("leftover-removed", node=node, workflow=note.workflow, what=change)
+    for node, annotation in cordons:
+        if annotation.workflow in stale:
+            with errors.collect(node=node, workflow=annotation.workflow):
+                if change := cordon.release(kube, node, annotation.workflow):
+                    log("leftover-removed", node=node, workflow=annotation.workflow, what=change)
                     count += 1
     for lock in policies:
         if lock.workflow in stale:
@@ -125,7 +119,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
                     log("leftover-removed", policy=policy, workflow=lock.workflow)
                     count += 1
     for cluster in clusters:
-        name = str(cluster["metadata"]["name"])
+        name = cluster.name
         lock = locks.get(name)
         is_locked = lock is not None and lock.workflow in stale
         with errors.collect(cluster=name):
@@ -134,10 +128,10 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
                 lock is not None
                 and is_locked
                 and name not in slow
-                and cluster_lock.read_annotation(kube.find("innodbclusters", name) or cluster) == lock
+                and cluster_lock.read_annotation(kube.find_cluster(name) or cluster) == lock
             ):
                 log("leftover-found", cluster=name, workflow=lock.workflow, fault=lock.fault)
-                undo.undo(kube, cluster, lock)
+                rollback.roll_back(kube, cluster, lock)
                 count += 1
             if not scratch_cluster.is_scratch(cluster):  # Skip scratch clusters, because drills never run on them.
                 count += clear_ledger(kube, cluster, max(0.0, deadline - polling.now()) if is_locked else 0.0)
@@ -153,13 +147,13 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
             with errors.collect(cluster=entry.cluster, workflow=entry.lock.workflow, fault=entry.lock.fault):
                 if journal.find(kube, entry.lock.workflow) is not None:
                     log("leftover-found", cluster=entry.cluster, workflow=entry.lock.workflow, what="journal entry")
-                    undo.undo_entry(kube, entry)
+                    rollback.roll_back_entry(kube, entry)
                     count += 1
     for cluster, mode in revert.overdue_clusters(clusters, phases, now):
-        name = str(cluster["metadata"]["name"])
+        name = cluster.name
         with errors.collect(cluster=name, workflow=mode.workflow, what="multi-primary mode"):
             # Read the annotation again, in case a user has left multi-primary mode or removed the mode's time limit.
-            current_cluster = kube.find("innodbclusters", name)
+            current_cluster = kube.find_cluster(name)
             if current_cluster is not None and multi_primary.read(current_cluster) == mode:
                 log("leftover-found", cluster=name, workflow=mode.workflow, what="multi-primary mode")
                 revert.restore_single_primary(kube, current_cluster, mode)
@@ -174,10 +168,10 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
                 journal.remove(kube, workflow)
     for name, lock in slow.items():
         with errors.collect(cluster=name, workflow=lock.workflow, fault=lock.fault):
-            current_cluster = kube.find("innodbclusters", name)
+            current_cluster = kube.find_cluster(name)
             if current_cluster is not None and cluster_lock.read_annotation(current_cluster) == lock:
                 log("leftover-found", cluster=name, workflow=lock.workflow, fault=lock.fault)
-                undo.undo(kube, current_cluster, lock)
+                rollback.roll_back(kube, current_cluster, lock)
                 count += 1
     remaining_letters = 0
     for letter in sorted(letters, key=lambda item: (item.since, item.name), reverse=True):
@@ -210,9 +204,6 @@ def _visible_cordons(kube: Kube) -> list[tuple[str, Cordon]]:
     The list is empty if the step is not permitted to read nodes. An unfinished drain can then be detected only from the
     drill's entry in the lock journal.
     """
-    from steps.clients.kube import cordon
-    from steps.clients.kube.errors import Forbidden
-
     try:
         return cordon.cordons_of_namespace(kube)
     except Forbidden:
@@ -221,8 +212,6 @@ def _visible_cordons(kube: Kube) -> list[tuple[str, Cordon]]:
 
 
 def _delete_letter(kube: Kube, letter: str) -> None:
-    from steps.clients.kube.errors import NotFound
-
     with suppress(NotFound):  # Another run may already have deleted this ConfigMap.
         kube.delete("configmaps", letter)
 
@@ -234,12 +223,12 @@ class ErrorCollector:
         self._first: Exception | None = None
 
     @contextmanager
-    def collect(self, **what: str) -> Iterator[None]:
+    def collect(self, **fields: str) -> Iterator[None]:
         """Log any exception from the block with the given fields, and continue after the block."""
         try:
             yield
         except Exception as error:  # One failure of any kind must not prevent the other cleanups.
-            log("cleanup-failed", **what, why=str(error) if isinstance(error, StepError) else repr(error))
+            log("cleanup-failed", **fields, why=str(error) if isinstance(error, StepError) else repr(error))
             self._first = self._first or error
 
     def raise_first(self) -> None:
@@ -247,11 +236,9 @@ class ErrorCollector:
             raise self._first
 
 
-def _lock_of_node(note: Cordon) -> ClusterLock:
+def _lock_of_node(annotation: Cordon) -> ClusterLock:
     """Convert a node's cordon annotation to a `ClusterLock`, so that the check for stale locks applies to it."""
-    from steps.cluster.locks.cluster_lock import ClusterLock
-
-    return ClusterLock(note.workflow, "", note.since, expires=note.expires)
+    return ClusterLock(annotation.workflow, "", annotation.since, expires=annotation.expires)
 
 
 def wait_for_pods(kube: Kube, workflows: Collection[str]) -> None:
@@ -260,8 +247,6 @@ def wait_for_pods(kube: Kube, workflows: Collection[str]) -> None:
     After SIGTERM, a step uses its grace period to undo its own fault. A rollback that starts before the step has exited
     could miss the step's last changes.
     """
-    from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
-
     if not workflows:
         return
     for _ in polling.poll(PODS_TIMEOUT, interval=0.5):
@@ -274,7 +259,7 @@ def wait_for_pods(kube: Kube, workflows: Collection[str]) -> None:
     log("pods-still-running", pods=running, seconds=PODS_TIMEOUT, what="rolling back anyway")
 
 
-def clear_ledger(kube: Kube, cluster: Object, seconds: float) -> int:
+def clear_ledger(kube: Kube, cluster: Cluster, seconds: float) -> int:
     """Delete the rows that finished runs left in the write ledger, and return the number of runs cleaned up.
 
     The ledger is the table that test clients write to. Rows marked to be kept are not deleted, and the table is dropped
@@ -287,20 +272,17 @@ def clear_ledger(kube: Kube, cluster: Object, seconds: float) -> int:
         Unreachable: The API server does not respond.
     """
     from steps.cluster import ledger as ledger_table
-    from steps.cluster.locks import cluster_lock
-    from steps.cluster.work_tables import remove_leftovers
-    from steps.runs.rollback import step as undo
 
     def runs_with_rows(connection: Connection) -> list[str] | None:
         remove_leftovers(connection)
         return ledger_table.runs(connection) if ledger_table.exists(connection) else None
 
-    runs = undo.on_primary(kube, cluster, runs_with_rows, seconds)
+    runs = rollback.on_primary(kube, cluster, runs_with_rows, seconds)
     if runs is None:
         return 0
     # A drill locks its cluster before its test clients write any rows.
     # If the cluster is unlocked now, the ledger rows that were just read cannot belong to a running drill.
-    current_cluster = kube.find("innodbclusters", str(cluster["metadata"]["name"]))
+    current_cluster = kube.find_cluster(cluster.name)
     if current_cluster is None or cluster_lock.read(current_cluster) is not None:
         return 0
-    return len(undo.clear_ledger(kube, current_cluster, runs))
+    return len(rollback.clear_ledger(kube, current_cluster, runs))

@@ -8,27 +8,19 @@ from datetime import datetime, timedelta
 
 import click
 
-from steps.backups.catalog.listing import parse_time
 from steps.backups.status.binlogs import BinlogStatus
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import instance_labels
+from steps.clients.kube.workflows import OVER, instance_labels
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.cluster.waiting import is_being_created
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.registry import find_step
-from steps.runs.schedules.start import (
-    ARCHIVE,
-    BACKUP,
-    CLUSTER_LABEL,
-    FAILED,
-    TEMPLATE_LABEL,
-    TRIGGER_LABEL,
-    create_run,
-    new_workflow,
-)
+from steps.runs.manifest import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL, arguments_of
+from steps.runs.schedules.start import ARCHIVE, BACKUP, create_run, new_workflow
 
 REASON_LABEL = "tiphys.dev/binlog-backup"
 """Label shared by all attempts at the same base backup. The number of failed attempts determines the backoff.
@@ -61,10 +53,10 @@ class ClusterRuns:
         started: Names of the runs that were started.
     """
 
-    def __init__(self, kube: Kube, cluster: Object, live: Sequence[Object], now: datetime) -> None:
+    def __init__(self, kube: Kube, cluster: Cluster, live: Sequence[Object], now: datetime) -> None:
         self._kube, self.cluster, self._now = kube, cluster, now
-        self.name = name_of(cluster)
-        self._live = [run for run in live if _arguments(run).get("cluster") == self.name]
+        self.name = cluster.name
+        self._live = [run for run in live if arguments_of(run).get("cluster") == self.name]
         self.started: list[str] = []
 
     @property
@@ -74,7 +66,7 @@ class ClusterRuns:
         No archiver may start until the restore ends, because it would mistake the backup's GTIDs for a gap in the
         archive.
         """
-        return any(_arguments(run).get("create") == "true" for run in self._running("restore"))
+        return any(arguments_of(run).get("create") == "true" for run in self._running("restore"))
 
     @property
     def being_created(self) -> bool:
@@ -93,11 +85,11 @@ class ClusterRuns:
             wanted = self._new_run(template, self.cluster)
             _check_arguments(wanted, self._kube.namespace)
         except BadParameters:
-            self._replace_archivers(template, self._new_run(template, {"metadata": {"name": self.name}}))
+            self._replace_archivers(template, self._new_run(template, Cluster(metadata={"name": self.name})))
             raise
         for run in self._running(ARCHIVE):
             scheduled = (run["metadata"].get("labels") or {}).get(TRIGGER_LABEL) == "schedule"
-            if scheduled and _arguments(run) != _arguments(wanted):
+            if scheduled and arguments_of(run) != arguments_of(wanted):
                 self._remove(run, "the cluster's annotation has changed")
         self._replace_archivers(template, wanted)
 
@@ -120,11 +112,11 @@ class ClusterRuns:
             last = max(attempts, key=name_of)  # Run names end with a timestamp, so the greatest name is the newest run.
             finished = (last.get("status") or {}).get("finishedAt")
             pause = min(FIRST_BACKOFF * 2 ** min(len(attempts) - 1, 10), MAX_BACKOFF)
-            if (due := (parse_time(finished) if finished else self._now) + pause) > self._now:
+            if (due := (datetime.fromisoformat(finished) if finished else self._now) + pause) > self._now:
                 log("backup-postponed", cluster=self.name, last=name_of(last), until=due.isoformat(timespec="seconds"))
                 return
         run = self._new_run(self._kube.get("workflowtemplates", BACKUP), self.cluster)
-        if _arguments(run).get("include"):
+        if arguments_of(run).get("include"):
             raise BadParameters(
                 "its annotation tiphys.dev/backup has include=, and binlogs cannot be replayed on such a backup. "
                 f"Use exclude=, or run `tiphys submit backup -p cluster={self.name}`"
@@ -153,7 +145,7 @@ class ClusterRuns:
     def _running(self, template: str) -> list[Object]:
         return [run for run in self._live if (run["spec"].get("workflowTemplateRef") or {}).get("name") == template]
 
-    def _new_run(self, template: Object, cluster: Object) -> Object:
+    def _new_run(self, template: Object, cluster: Cluster) -> Object:
         return new_workflow(template, cluster, f"{self._now:%Y%m%d-%H%M%S}")
 
     def _start(self, run: Object) -> None:
@@ -169,7 +161,7 @@ class ClusterRuns:
 
 
 def _check_arguments(run: Object, namespace: str) -> None:
-    options = [f"--{name}={value}" for name, value in {**_arguments(run), "namespace": namespace}.items()]
+    options = [f"--{name}={value}" for name, value in {**arguments_of(run), "namespace": namespace}.items()]
     try:
         find_step(ARCHIVE).make_context(ARCHIVE, options)
     except click.UsageError as error:
@@ -177,19 +169,12 @@ def _check_arguments(run: Object, namespace: str) -> None:
 
 
 def _is_live(run: Object) -> bool:
-    ended = (run.get("status") or {}).get("phase") in ("Succeeded", *FAILED)
+    ended = (run.get("status") or {}).get("phase") in OVER
     return not (ended or run["metadata"].get("deletionTimestamp"))
 
 
 def _created(run: Object) -> datetime:
-    return parse_time(run["metadata"]["creationTimestamp"])
-
-
-def _arguments(run: Object) -> dict[str, str]:
-    return {
-        parameter["name"]: parameter.get("value", "")
-        for parameter in (run["spec"].get("arguments") or {}).get("parameters") or []
-    }
+    return datetime.fromisoformat(run["metadata"]["creationTimestamp"])
 
 
 def _images(spec: Object) -> set[str]:

@@ -11,6 +11,7 @@ or verification is too old.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import dataclass
 from datetime import timedelta
 from itertools import product
@@ -18,20 +19,20 @@ from itertools import product
 import click
 
 from steps.backups.catalog.listing import FAIL, PASS, Backup, Catalog, read_catalog
-from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, GAME_DAY_LABEL
 from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
+from steps.runs.manifest import CLUSTER_LABEL, TEMPLATE_LABEL
 from steps.runs.schedules.start import (
     BACKUP,
-    CLUSTER_LABEL,
     GAME_DAY,
     PRUNE,
-    TEMPLATE_LABEL,
     VERIFY,
     ScheduleProblem,
     create_run,
@@ -79,8 +80,6 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
 
     Labels and annotations can also be declared in the ConfigMap tiphys-clusters.
     """
-    from steps.cluster import client
-
     kube = client.connect(namespace)
     label = OPT_IN[template]
     clusters, declaration_problems = select_clusters(kube, label)
@@ -99,8 +98,8 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
                 created += create_run(kube, wanted)
         except StepError as error:
             all_temporary = all_temporary and isinstance(error, Temporary)
-            problems.append(f"{cluster['metadata']['name']}: {error}")
-            log("run-not-created", cluster=cluster["metadata"]["name"], why=str(error))
+            problems.append(f"{cluster.name}: {error}")
+            log("run-not-created", cluster=cluster.name, why=str(error))
     started = StartForClustersOutputs(len(clusters), created, " ".join(names))
     if problems and all_temporary:
         # Raising Temporary makes Argo retry the step, which then starts only the missing runs.
@@ -113,15 +112,14 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
     return started
 
 
-def _age_problems(kube: Kube, clusters: Sequence[Object], template: str, limit: timedelta, runs: set[str]) -> list[str]:
-    bucket = Bucket.from_environment(connections=32)
-    try:
+def _age_problems(
+    kube: Kube, clusters: Sequence[Cluster], template: str, limit: timedelta, runs: set[str]
+) -> list[str]:
+    with closing(Bucket.from_environment(connections=32)) as bucket:
         catalog = read_catalog(bucket, leftovers=False)
-    finally:
-        bucket.close()
     problems = []
     for cluster in clusters:
-        name, namespace = str(cluster["metadata"]["name"]), str(cluster["metadata"]["namespace"])
+        name, namespace = cluster.name, cluster.namespace
         before = kube.all("workflows", f"{CLUSTER_LABEL}={name},{TEMPLATE_LABEL}={template}")
         first = not [run for run in before if run["metadata"]["name"] not in runs]
         problem = age_problem(catalog, catalog.latest(name, namespace, physical=True), template, limit, first)

@@ -10,17 +10,17 @@ from __future__ import annotations
 import json
 from datetime import UTC, datetime, timedelta
 
-from steps.clients.kube.api import Object
 from steps.clients.kube.retry import retry_on_conflict
-from steps.cluster.client import Kube
+from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.record import SEEN_PRIMARY
 from steps.cluster.policy.declared import may_be_on
+from steps.cluster.resource import Cluster
 from steps.cluster.topology import Topology
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.runs.incidents import own_runs
-from steps.runs.incidents.start import Request, parse_time, read_incident, start_once
+from steps.runs.incidents.start import Request, parse_event_time, read_incident, start_once
 from steps.runs.incidents.targets import INCIDENTS_LABEL, why_excluded
 
 TRIGGER = "check"
@@ -37,12 +37,12 @@ def notice_new_primary(kube: Kube, topology: Topology) -> str:
         return ""
     name, primary = topology.cluster, topology.primary.pod
     try:
-        cluster = kube.find("innodbclusters", name)
+        cluster = kube.find_cluster(name)
         if cluster is None or why_excluded(cluster):
             return ""
         if not may_be_on(kube, cluster, INCIDENTS_LABEL) or cluster_lock.read(cluster):
-            if SEEN_PRIMARY in (cluster["metadata"].get("annotations") or {}):
-                kube.annotate("innodbclusters", name, {SEEN_PRIMARY: None})
+            if SEEN_PRIMARY in cluster.annotations:
+                kube.annotate(CLUSTERS, name, {SEEN_PRIMARY: None})
             return ""
         run = _report_change(kube, cluster, primary)
         retry_on_conflict(lambda: _record(kube, name, primary), f"The primary of {name} could not be recorded")
@@ -52,16 +52,16 @@ def notice_new_primary(kube: Kube, topology: Topology) -> str:
     return run
 
 
-def _report_change(kube: Kube, cluster: Object, primary: str) -> str:
+def _report_change(kube: Kube, cluster: Cluster, primary: str) -> str:
     try:
-        seen = json.loads(cluster["metadata"]["annotations"][SEEN_PRIMARY])
-        previous, at, uid, report = str(seen["pod"]), parse_time(seen["at"]), seen["uid"], seen["report"]
+        seen = json.loads(cluster.annotations[SEEN_PRIMARY])
+        previous, at, uid, report = str(seen["pod"]), parse_event_time(seen["at"]), seen["uid"], seen["report"]
     except (KeyError, TypeError, ValueError):
         return ""
     # Ignore a `SEEN_PRIMARY` annotation that was copied from another cluster. Such a copy has a different UID.
-    if previous == primary or at is None or uid != cluster["metadata"]["uid"]:
+    if previous == primary or at is None or uid != cluster.uid:
         return ""
-    name, now = cluster["metadata"]["name"], datetime.now(UTC)
+    name, now = cluster.name, datetime.now(UTC)
     if run := own_runs.active_run(kube.all("workflows"), name, own_runs.ELECTING_STEPS, at, now):
         log("failure-ignored", pod=previous, why=f"the run {run} was changing the cluster")
         return ""
@@ -75,9 +75,8 @@ def _report_change(kube: Kube, cluster: Object, primary: str) -> str:
 
 
 def _record(kube: Kube, name: str, primary: str) -> None:
-    cluster = kube.get("innodbclusters", name)
+    cluster = Cluster(kube.get(CLUSTERS, name))
     if cluster_lock.read(cluster) is None:
-        meta = cluster["metadata"]
-        seen = {"pod": primary, "at": cluster_lock.now(), "uid": meta["uid"], "report": read_incident(kube, name).run}
+        seen = {"pod": primary, "at": cluster_lock.now(), "uid": cluster.uid, "report": read_incident(kube, name).run}
         patch = {"metadata": {"annotations": {SEEN_PRIMARY: json.dumps(seen)}}}
-        kube.patch("innodbclusters", name, patch, resource_version=meta["resourceVersion"])
+        kube.patch_cluster(name, patch, resource_version=cluster.resource_version)

@@ -7,11 +7,12 @@ from datetime import UTC, datetime, timedelta
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import is_over, nodes_of, phase_of
+from steps.clients.kube.workflows import is_over, phase_of
 from steps.cluster.locks import cluster_lock
-from steps.core.parameters import spelling
+from steps.cluster.resource import Cluster
 from steps.core.runbook import Disruption, declarations
-from steps.runs.incidents.start import parse_time
+from steps.runs.incidents.start import parse_event_time
+from steps.runs.manifest import arguments_of, is_dry_run, step_nodes
 
 DRAIN = "drain-measure"
 _STEPS = {step: effect for each in declarations().values() for step, effect in each.disruptions.items()}
@@ -29,12 +30,7 @@ MARGIN = timedelta(seconds=2)
 """Tolerance for comparing timestamps, which may be rounded to seconds or come from different nodes."""
 
 
-def arguments_of(run: Object) -> dict[str, str]:
-    parameters = ((run.get("spec") or {}).get("arguments") or {}).get("parameters") or []
-    return {parameter["name"]: str(parameter.get("value", "")) for parameter in parameters}
-
-
-def lock_holder(cluster: Object, runs: Sequence[Object], at: datetime) -> str:
+def lock_holder(cluster: Cluster, runs: Sequence[Object], at: datetime) -> str:
     """Return the name of the run that acquired the cluster lock before `at` and still holds it, or an empty string.
 
     A run that only moves the primary is ignored, because it does not stop any server.
@@ -42,7 +38,7 @@ def lock_holder(cluster: Object, runs: Sequence[Object], at: datetime) -> str:
     lock = cluster_lock.read_annotation(cluster)
     if lock is None or _STEPS.get(lock.fault) is Disruption.SWITCH:
         return ""
-    since = parse_time(lock.since)
+    since = parse_event_time(lock.since)
     phases = {name_of(run): phase_of(run) for run in runs}
     if since is None or since > at + MARGIN or cluster_lock.is_stale(lock, phases, datetime.now(UTC)):
         return ""
@@ -61,15 +57,14 @@ def active_run(
     """
     for run in runs:
         arguments = arguments_of(run)
-        is_dry = spelling.normalize("boolean", arguments.get("dry-run", "")) == "true"
-        if is_dry or cluster not in (None, arguments.get("cluster")):
+        if is_dry_run(arguments) or cluster not in (None, arguments.get("cluster")):
             continue
-        for node in nodes_of(run).values():
-            if node.get("type") != "Pod" or node.get("templateName") not in steps:
+        for node in step_nodes(run):
+            if node.get("templateName") not in steps:
                 continue
-            started, finished = (parse_time(node.get(key) or "") for key in ("startedAt", "finishedAt"))
+            started, finished = (parse_event_time(node.get(key) or "") for key in ("startedAt", "finishedAt"))
             if finished is None and is_over(run):
-                finished = parse_time(run["status"].get("finishedAt") or "") or started
+                finished = parse_event_time(run["status"].get("finishedAt") or "") or started
             # `MARGIN` is not added to the step's finish time, because a step that stops a server waits for its return.
             if started and started - MARGIN <= end and (finished is None or start < finished):
                 return name_of(run)

@@ -18,12 +18,13 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
-from steps.clients.kube.workflows import instance_labels
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.runbook import priority_of
-from steps.runs.schedules.start import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL, TTL
+from steps.core.timestamps import EPOCH, parse_time
+from steps.runs.manifest import run_manifest
 
 REPORT = "incident-report"
 INCIDENTS = "tiphys-incidents"
@@ -35,8 +36,6 @@ QUIET = timedelta(minutes=30)
 
 It is long enough to cover the standard pod alerts, which do not fire until 15 minutes after a failure.
 """
-
-_NEVER = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 @dataclass(frozen=True)
@@ -52,8 +51,8 @@ class Incident:
     """
 
     run: str = ""
-    started: datetime = _NEVER
-    latest: datetime = _NEVER
+    started: datetime = EPOCH
+    latest: datetime = EPOCH
 
     @classmethod
     def parse(cls, text: str | None) -> Incident:
@@ -79,7 +78,7 @@ class Request:
         parameters: Parameters other than `cluster`.
     """
 
-    cluster: Object
+    cluster: Cluster
     trigger: str
     at: datetime
     parameters: Mapping[str, str]
@@ -92,8 +91,8 @@ class Request:
         All incident reports for a cluster use the same key, regardless of what triggered them.
         """
         if self.runbook == REPORT:
-            return name_of(self.cluster)
-        return f"{name_of(self.cluster)}_{self.runbook}_{_digest(sorted(self.parameters.items()))}"
+            return self.cluster.name
+        return f"{self.cluster.name}_{self.runbook}_{_digest(sorted(self.parameters.items()))}"
 
 
 def read_incident(kube: Kube, key: str) -> Incident:
@@ -126,34 +125,18 @@ def start_once(kube: Kube, request: Request, is_new: Callable[[Incident], bool],
     if created:
         log("run-created", run=incident.run)
     else:
-        log("incident-known", cluster=name_of(request.cluster), run=incident.run)
+        log("incident-known", cluster=request.cluster.name, run=incident.run)
     if incident != recorded:
         retry_on_conflict(lambda: _save(kube, request.key, incident), f"ConfigMap {INCIDENTS} could not be written")
     return incident.run if created else ""
 
 
 def _workflow(template: Object, request: Request, predecessor: str) -> Object:
-    cluster = name_of(request.cluster)
-    suffix = _digest([request.cluster["metadata"]["uid"], request.key, predecessor])
-    labels = {
-        "app.kubernetes.io/part-of": "tiphys",
-        TRIGGER_LABEL: request.trigger,
-        CLUSTER_LABEL: cluster,
-        TEMPLATE_LABEL: request.runbook,
-        **instance_labels(template),
-    }
-    values = {**request.parameters, "cluster": cluster}
-    return {
-        "apiVersion": "argoproj.io/v1alpha1",
-        "kind": "Workflow",
-        "metadata": {"name": f"{request.runbook}-{cluster}"[:54].rstrip("-.") + f"-{suffix}", "labels": labels},
-        "spec": {
-            "workflowTemplateRef": {"name": request.runbook},
-            **priority_of(request.runbook),
-            "arguments": {"parameters": [{"name": key, "value": value} for key, value in sorted(values.items())]},
-            "ttlStrategy": dict(TTL),
-        },
-    }
+    cluster, runbook = request.cluster, request.runbook
+    name = f"{runbook}-{cluster.name}"[:54].rstrip("-.") + f"-{_digest([cluster.uid, request.key, predecessor])}"
+    run = run_manifest(name, runbook, request.trigger, {**request.parameters, "cluster": cluster.name}, template)
+    run["spec"] |= priority_of(runbook)
+    return run
 
 
 def _save(kube: Kube, key: str, incident: Incident) -> None:
@@ -171,7 +154,7 @@ def _save(kube: Kube, key: str, incident: Incident) -> None:
     current = records.get(key, Incident())
     if current == incident or (current.started, current.latest) > (incident.started, incident.latest):
         return
-    clusters = {name_of(cluster) for cluster in kube.all("innodbclusters")}
+    clusters = {cluster.name for cluster in kube.clusters()}
     others = [name for name in records if name != key and name.partition("_")[0] in clusters]
     kept = sorted(others, key=lambda name: records[name].latest, reverse=True)[: MAX_RECORDS - 1]
     data = {**dict.fromkeys(set(records) - set(kept)), key: incident.stored()}
@@ -182,13 +165,13 @@ def _digest(value: object) -> str:
     return hashlib.sha256(json.dumps(value).encode()).hexdigest()[:8]
 
 
-def parse_time(text: str) -> datetime | None:
-    """Parse an RFC 3339 time and convert it to UTC. Return None if it is invalid or not after 1970.
+def parse_event_time(text: str) -> datetime | None:
+    """Parse a time like :func:`steps.core.timestamps.parse_time`, but also return None if it is not after 1970.
 
     The year check rejects unset times, which Go programs such as Alertmanager write as a date in year 1.
     """
     try:
-        time = datetime.fromisoformat(text)
-        return time.replace(tzinfo=time.tzinfo or UTC).astimezone(UTC) if time.year > 1970 else None
-    except (ValueError, OverflowError):
+        time = parse_time(text)
+    except OverflowError:  # A date in year 1 with an offset may not exist in UTC.
         return None
+    return time if time and time.year > 1970 else None

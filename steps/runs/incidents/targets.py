@@ -5,25 +5,24 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from steps.clients.kube.api import Object
-from steps.clients.kube.pods import name_of
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
 
 INCIDENTS_LABEL = "tiphys.dev/incidents"
 """InnoDBCluster label that, if set to "on", enables incident reports for server failures and unexpected failovers."""
 
 
-def cluster_of(clusters: Iterable[Object], pod: str, statefulset: str = "") -> Object | None:
+def cluster_of(clusters: Iterable[Cluster], pod: str, statefulset: str = "") -> Cluster | None:
     """Return the InnoDBCluster that owns the given pod or StatefulSet, or None.
 
     Clusters are matched by name: pod db-1 belongs to cluster db, and pod db-1-0 to cluster db-1. If the pod matches no
     cluster, the StatefulSet is tried, because the `pod` label of a StatefulSet alert may refer to the exporter's pod.
     """
-    by_name = {name_of(cluster): cluster for cluster in clusters}
+    by_name = {cluster.name: cluster for cluster in clusters}
     by_statefulset = {
         f"{name}-{replicas.get('name')}": cluster
         for name, cluster in by_name.items()
-        for replicas in cluster["spec"].get("readReplicas") or []
+        for replicas in cluster.spec.get("readReplicas") or []
     } | by_name
     if (server := re.fullmatch(r"(.+)-[0-9]+", pod)) and server[1] in by_statefulset:
         return by_statefulset[server[1]]
@@ -32,10 +31,10 @@ def cluster_of(clusters: Iterable[Object], pod: str, statefulset: str = "") -> O
     return by_statefulset.get(statefulset)
 
 
-def why_excluded(cluster: Object) -> str:
+def why_excluded(cluster: Cluster) -> str:
     """Return why a cluster is excluded from event-triggered runs, or an empty string if it is not excluded."""
-    if cluster["metadata"].get("deletionTimestamp"):
+    if cluster.is_being_deleted:
         return "the cluster is being deleted"
-    if SCRATCH_LABEL in (cluster["metadata"].get("labels") or {}):
+    if SCRATCH_LABEL in cluster.labels:
         return "it is the scratch cluster of a verification"
     return ""

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
+from steps.backups.catalog.listing import Catalog
 from steps.backups.status.backups import backup_status
 from steps.backups.status.binlog_checks import read_archiving
 from steps.backups.status.max_age import read_backup_limit
@@ -21,9 +21,6 @@ from steps.cluster.policy.declared import read_declarations
 from steps.cluster.topology import server_addresses
 from steps.cluster.waiting import read_settled_cluster
 from steps.runs.inspection.judge import Inspection, judge_all
-
-if TYPE_CHECKING:
-    from steps.backups.catalog.listing import Catalog
 
 
 @dataclass(frozen=True)
@@ -67,7 +64,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         servers=servers,
         placement=read_placement(kube, snapshot.cluster, snapshot.servers, snapshot.routers),
         volumes=read_volumes(kube, snapshot.servers, servers),
-        mycnf=str(snapshot.cluster["spec"].get("mycnf") or ""),
+        mycnf=snapshot.cluster.mycnf,
         config=config,
         config_error=config_error,
         protection=backup_status(resource, backups, read_backup_limit(kube)),

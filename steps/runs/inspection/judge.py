@@ -16,6 +16,7 @@ from steps.cluster.health.placement import Placement
 from steps.cluster.health.prepared_xa import judge_prepared
 from steps.cluster.health.servers import Server
 from steps.cluster.health.storage import Volume
+from steps.cluster.operator.names import config_map
 
 
 @dataclass(frozen=True)
@@ -65,7 +66,9 @@ def _configuration(inspection: Inspection) -> list[Finding]:
     findings = config_drift.judge_wanted_settings(inspection.servers, inspection.mycnf, inspection.config)
     if inspection.config is None:
         findings.append(
-            unknown("configuration", inspection.config_error, f"kubectl get configmap {inspection.facts.name}-initconf")
+            unknown(
+                "configuration", inspection.config_error, f"kubectl get configmap {config_map(inspection.facts.name)}"
+            )
         )
     return findings
 

@@ -11,8 +11,8 @@ import uuid
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING
 
+from steps.cluster.client import Kube
 from steps.core import polling
 from steps.core.log import log
 from steps.runs.notify import state as stored
@@ -22,9 +22,6 @@ from steps.runs.notify.rules import Rules
 from steps.runs.notify.senders import NotSent, sender_for
 from steps.runs.notify.settings import Destination, Settings
 from steps.runs.notify.state import Queued, State, stamp
-
-if TYPE_CHECKING:
-    from steps.cluster.client import Kube
 
 SEND_SECONDS = 30.0
 """Time limit for sending. Destinations are served in parallel, so a slow one does not delay the others."""

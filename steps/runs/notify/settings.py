@@ -6,14 +6,12 @@ import base64
 import hmac
 import re
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from steps.clients.kube.api import Object
-    from steps.cluster.client import Kube
+from steps.clients.kube.api import Object
+from steps.cluster.client import Kube
+from steps.cluster.policy.settings import SETTINGS
 
 NOTIFY_SECRET = "tiphys-notify"
-SETTINGS = "tiphys-settings"
 URLS_KEY, HEARTBEAT_KEY = "urls", "heartbeat-url"
 CA_KEY, PROXY_KEY, NO_PROXY_KEY = "ca-bundle", "proxy-url", "no-proxy"
 UI_SETTING, SUCCESSES_SETTING = "argo-ui-url", "notify-successes"

@@ -10,16 +10,14 @@ import random
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 from steps.clients.kube.errors import Conflict
+from steps.cluster.client import Kube
 from steps.core import polling
 from steps.core.errors import BadParameters, Temporary
 from steps.core.log import log
 from steps.runs.notify.message import Message
-
-if TYPE_CHECKING:
-    from steps.cluster.client import Kube
 
 STATE_CONFIGMAP = "tiphys-notify-state"
 KEY = "state.json"

@@ -7,6 +7,9 @@ from datetime import UTC, datetime
 
 from steps.core.declare import option, step
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
+from steps.runs.notify import delivery
+from steps.runs.notify.run import Run
+from steps.runs.notify.sweep import contained
 
 STATUS_VARIABLE = "TIPHYS_WORKFLOW_STATUS"
 """Environment variable with the run's result. A hook needs it because the Workflow's phase is still Running."""
@@ -22,10 +25,7 @@ def notify(namespace: str, workflow: str) -> None:
     fails, because reap later sends any undelivered messages.
     """
     from steps.cluster.client import connect
-    from steps.runs.notify import delivery
-    from steps.runs.notify.run import Run
     from steps.runs.notify.settings import read_settings
-    from steps.runs.notify.sweep import contained
 
     with contained():
         kube = connect(namespace)

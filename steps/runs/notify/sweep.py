@@ -11,9 +11,10 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
+from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY
+from steps.cluster.client import Kube
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.runs.notify import delivery, senders
@@ -21,10 +22,6 @@ from steps.runs.notify import state as stored
 from steps.runs.notify.network import applied
 from steps.runs.notify.run import TRIGGER_LABEL, Run, valid_name
 from steps.runs.notify.settings import Settings, read_settings
-
-if TYPE_CHECKING:
-    from steps.clients.kube.api import Object
-    from steps.cluster.client import Kube
 
 LIST_SECONDS = 20.0
 """How long the notification sweep waits for `reap` to share its list of runs.

@@ -2,25 +2,27 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection
 from pkgutil import resolve_name
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TypeVar
 
+from steps.clients.kube.errors import Unreachable
+from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import Connection
+from steps.cluster.client import Kube
+from steps.cluster.locks import cluster_lock, journal, multi_primary
+from steps.cluster.locks.cluster_lock import ClusterLock
+from steps.cluster.locks.journal import Entry
 from steps.cluster.options import workflow as workflow_option
+from steps.cluster.resource import Cluster
+from steps.cluster.work_tables import remove_leftovers
 from steps.core.declare import step, target_options
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.runbook import lock_owner
 from steps.drills import options
+from steps.drills.faults.drain.permissions import CordonNotRemoved
 from steps.runs.rollback import custom
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
-
-    from steps.clients.kube.api import Object
-    from steps.cluster.client import Kube
-    from steps.cluster.locks.cluster_lock import ClusterLock
-    from steps.cluster.locks.journal import Entry
 
 T = TypeVar("T")
 
@@ -35,17 +37,16 @@ PRIMARY_TIMEOUT = 60.0
 def drill_undo(namespace: str, cluster: str, workflow: str, keep_ledger: bool) -> None:
     """Roll back this workflow's changes and release its cluster lock. Another workflow's lock is left in place."""
     from steps.cluster.client import connect
-    from steps.cluster.locks import cluster_lock, journal, multi_primary
 
     kube = connect(namespace)
-    resource = kube.find("innodbclusters", cluster)
+    resource = kube.find_cluster(cluster)
     lock = None if resource is None else cluster_lock.read_annotation(resource)
     if lock is not None and lock.workflow != workflow:
         log("undo-skipped", why=f"workflow {lock.workflow!r} holds the cluster lock")
     elif resource is not None and lock is not None:
-        undo(kube, resource, lock)
+        roll_back(kube, resource, lock)
     if (entry := journal.find(kube, workflow)) is not None:
-        undo_entry(kube, entry)
+        roll_back_entry(kube, entry)
     if resource is None:
         log("cluster-missing", why=f"cluster {cluster} does not exist, so it needs no rollback")
     elif not keep_ledger and (lock is None or lock.workflow == workflow):
@@ -55,18 +56,15 @@ def drill_undo(namespace: str, cluster: str, workflow: str, keep_ledger: bool) -
         clear_ledger(kube, resource, {workflow}, seconds=seconds)
 
 
-def undo(kube: Kube, cluster: Object, lock: ClusterLock) -> None:
+def roll_back(kube: Kube, cluster: Cluster, lock: ClusterLock) -> None:
     """Roll back the changes made by the run that holds a cluster lock, then release the lock.
 
     If a node cannot be uncordoned for lack of permission, the lock is still released, so that other runbooks can run.
-    The copy of the lock in the cleanup journal is then kept, so that `undo_entry` reports the cordoned node later.
+    The copy of the lock in the cleanup journal is then kept, so that `roll_back_entry` reports the cordoned node later.
     """
-    from steps.cluster.locks import cluster_lock, journal
-    from steps.drills.faults.drain.permissions import CordonNotRemoved
-
-    name = str(cluster["metadata"]["name"])
+    name = cluster.name
     try:
-        _roll_back(kube, name, lock)
+        _revert_changes(kube, name, lock)
     except CordonNotRemoved:
         cluster_lock.release(kube, name, lock.workflow)
         journal.add(kube, name, lock)
@@ -75,19 +73,17 @@ def undo(kube: Kube, cluster: Object, lock: ClusterLock) -> None:
     log("lock-released", cluster=name, workflow=lock.workflow)
 
 
-def undo_entry(kube: Kube, entry: Entry) -> None:
+def roll_back_entry(kube: Kube, entry: Entry) -> None:
     """Roll back a run's changes using `entry`, the copy of its cluster lock in the cleanup journal.
 
     The entry is removed afterwards. This works even if the run's cluster has been deleted.
     """
-    from steps.cluster.locks import journal
-
-    _roll_back(kube, entry.cluster, entry.lock)
+    _revert_changes(kube, entry.cluster, entry.lock)
     journal.remove(kube, entry.lock.workflow)
     log("journal-entry-removed", cluster=entry.cluster, workflow=entry.lock.workflow)
 
 
-def _roll_back(kube: Kube, name: str, lock: ClusterLock) -> None:
+def _revert_changes(kube: Kube, name: str, lock: ClusterLock) -> None:
     """Roll back a run's changes to Kubernetes resources. The InnoDBCluster may already have been deleted."""
     runbook = lock_owner(lock.fault)
     if custom.MARK in lock.previous_state:
@@ -100,7 +96,7 @@ def _roll_back(kube: Kube, name: str, lock: ClusterLock) -> None:
         resolve_name(runbook.rollback)(kube, name, lock)
 
 
-def clear_ledger(kube: Kube, cluster: Object, runs: Collection[str], *, seconds: float = 0.0) -> list[str]:
+def clear_ledger(kube: Kube, cluster: Cluster, runs: Collection[str], *, seconds: float = 0.0) -> list[str]:
     """Delete the test rows that the drills `runs` wrote to the ledger table, and return the runs that had rows.
 
     The table is dropped if it is empty afterwards. Any work tables that `undo-transaction` left behind are dropped too.
@@ -115,22 +111,19 @@ def clear_ledger(kube: Kube, cluster: Object, runs: Collection[str], *, seconds:
         Unreachable: The API server does not respond.
     """
     from steps.cluster.credentials import root_credentials
-    from steps.cluster.work_tables import remove_leftovers
     from steps.drills.workload.verification import clear_unless_diverged
-
-    name = str(cluster["metadata"]["name"])
 
     def clear(primary: Connection) -> list[str]:
         remove_leftovers(primary)
-        return clear_unless_diverged(kube, name, root_credentials(kube, cluster), primary, runs)
+        return clear_unless_diverged(kube, cluster.name, root_credentials(kube, cluster), primary, runs)
 
     cleared = on_primary(kube, cluster, clear, seconds) or []
     if cleared:
-        log("ledger-cleared", cluster=name, runs=cleared)
+        log("ledger-cleared", cluster=cluster.name, runs=cleared)
     return cleared
 
 
-def on_primary(kube: Kube, cluster: Object, action: Callable[[Any], T], seconds: float) -> T | None:
+def on_primary(kube: Kube, cluster: Cluster, action: Callable[[Connection], T], seconds: float) -> T | None:
     """Call `action` with a connection to the primary and return its result. On failure, log the error and return None.
 
     Args:
@@ -139,12 +132,10 @@ def on_primary(kube: Kube, cluster: Object, action: Callable[[Any], T], seconds:
     Raises:
         Unreachable: The API server does not respond.
     """
-    from steps.clients.kube.errors import Unreachable
-    from steps.clients.kube.retry import retry_temporary
     from steps.cluster.credentials import root_credentials
     from steps.cluster.primary import primary_session
 
-    name = str(cluster["metadata"]["name"])
+    name = cluster.name
 
     def attempt() -> T:
         # Without server pods, there is no primary to wait for.

@@ -6,15 +6,18 @@ import shlex
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 
-from steps.backups.catalog.listing import parse_time
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict
-from steps.clients.kube.workflows import INSTANCE_LABEL, instance_labels, phase_of
+from steps.clients.kube.pods import name_of
+from steps.clients.kube.workflows import FAILED, INSTANCE_LABEL, phase_of
 from steps.cluster.client import Kube
 from steps.cluster.policy.declared import CONFIG_MAP, read_declarations
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, SCRATCH_LABEL
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
+from steps.core.timestamps import parse_time
+from steps.runs.manifest import TRIGGER_LABEL, run_manifest
 
 BACKUP, VERIFY, PRUNE, GAME_DAY = "backup", "verify-backup", "prune-backups", "game-day"
 ARCHIVE = "archive-binlogs"
@@ -31,12 +34,6 @@ FIXED_PARAMETERS: Mapping[str, Mapping[str, str]] = {
 SCHEDULED_TIME = "workflows.argoproj.io/scheduled-time"
 """Annotation that Argo sets on the runs of a CronWorkflow."""
 
-TRIGGER_LABEL, CLUSTER_LABEL, TEMPLATE_LABEL = "tiphys.dev/trigger", "tiphys.dev/cluster", "tiphys.dev/template"
-TTL = {"secondsAfterSuccess": 7 * 86400, "secondsAfterFailure": 30 * 86400}
-"""How long a finished run is retained."""
-
-FAILED = ("Failed", "Error")
-
 WEEKLY_BACKUP = "tiphys.dev/weekly-backup"
 """Annotation with the parameters of an additional weekly backup. Its `day` parameter selects the weekday."""
 WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
@@ -46,13 +43,13 @@ class ScheduleProblem(StepError):
     """A run could not be started, or a cluster has no sufficiently recent good backup."""
 
 
-def select_clusters(kube: Kube, label: str) -> tuple[list[Object], list[str]]:
+def select_clusters(kube: Kube, label: str) -> tuple[list[Cluster], list[str]]:
     """Return the clusters that have the opt-in label `label`, and a list of configuration problems.
 
     The label can be set on the InnoDBCluster or in the ConfigMap tiphys-clusters. A problem is reported if an entry in
     that ConfigMap is invalid or unreadable, or if it opts in a cluster that does not exist.
     """
-    declarations, existing = read_declarations(kube), kube.all("innodbclusters")
+    declarations, existing = read_declarations(kube), kube.clusters()
     missing = declarations.missing(existing)
     problems = [declarations.problem("")] if declarations.error else []
     for name, entry in declarations.entries.items():
@@ -67,14 +64,13 @@ def select_clusters(kube: Kube, label: str) -> tuple[list[Object], list[str]]:
     return clusters, [f"{problem[0].upper()}{problem[1:]}." for problem in problems]
 
 
-def opted_in(clusters: Sequence[Object], label: str = BACKUPS_LABEL) -> list[Object]:
+def opted_in(clusters: Sequence[Cluster], label: str = BACKUPS_LABEL) -> list[Cluster]:
     """Return the clusters that have the opt-in label, excluding scratch clusters and those being deleted."""
     found = []
     for cluster in clusters:
-        labels = cluster["metadata"].get("labels") or {}
-        if labels.get(label) == "on" and SCRATCH_LABEL not in labels:
-            if cluster["metadata"].get("deletionTimestamp"):
-                log("cluster-skipped", cluster=cluster["metadata"]["name"], why="it is being deleted")
+        if cluster.labels.get(label) == "on" and SCRATCH_LABEL not in cluster.labels:
+            if cluster.is_being_deleted:
+                log("cluster-skipped", cluster=cluster.name, why="it is being deleted")
             else:
                 found.append(cluster)
     return found
@@ -84,10 +80,10 @@ def scheduled_day(workflow: Object | None) -> str:
     """Return the date on which a schedule's run was due, as ``YYYYMMDD``, even if the run started late."""
     meta = (workflow or {}).get("metadata") or {}
     due = (meta.get("annotations") or {}).get(SCHEDULED_TIME) or meta.get("creationTimestamp")
-    return f"{parse_time(str(due)) if due else datetime.now(UTC):%Y%m%d}"
+    return f"{parse_time(due) or datetime.now(UTC):%Y%m%d}"
 
 
-def new_workflow(template: Object, cluster: Object, day: str) -> Object:
+def new_workflow(template: Object, cluster: Cluster, day: str) -> Object:
     """Return the Workflow for one cluster and day. Its name is deterministic, so a retry creates no duplicate.
 
     Raises:
@@ -96,7 +92,7 @@ def new_workflow(template: Object, cluster: Object, day: str) -> Object:
     return _workflow(template, cluster, day, annotated_parameters(template, cluster))
 
 
-def weekly_workflow(template: Object, cluster: Object, day: str) -> Object | None:
+def weekly_workflow(template: Object, cluster: Cluster, day: str) -> Object | None:
     """Return the Workflow for a cluster's weekly backup, or None if none is due on `day`.
 
     The weekly backup does not inherit the parameters of the nightly backup.
@@ -114,29 +110,13 @@ def weekly_workflow(template: Object, cluster: Object, day: str) -> Object | Non
     return _workflow(template, cluster, f"{day}-weekly", values) if is_due else None
 
 
-def _workflow(template: Object, cluster: Object, suffix: str, parameters: Mapping[str, str]) -> Object:
-    name, target = str(template["metadata"]["name"]), str(cluster["metadata"]["name"])
-    values = {**parameters, **FIXED_PARAMETERS[name], "cluster": target}
-    labels = {
-        "app.kubernetes.io/part-of": "tiphys",
-        TRIGGER_LABEL: "schedule",
-        CLUSTER_LABEL: target,
-        TEMPLATE_LABEL: name,
-        **instance_labels(template),
-    }
-    return {
-        "apiVersion": "argoproj.io/v1alpha1",
-        "kind": "Workflow",
-        "metadata": {"name": f"{name}-{target}-{suffix}", "labels": labels},
-        "spec": {
-            "workflowTemplateRef": {"name": name},
-            "arguments": {"parameters": [{"name": key, "value": value} for key, value in sorted(values.items())]},
-            "ttlStrategy": dict(TTL),
-        },
-    }
+def _workflow(template: Object, cluster: Cluster, suffix: str, parameters: Mapping[str, str]) -> Object:
+    name = name_of(template)
+    values = {**parameters, **FIXED_PARAMETERS[name], "cluster": cluster.name}
+    return run_manifest(f"{name}-{cluster.name}-{suffix}", name, "schedule", values, template)
 
 
-def annotated_parameters(template: Object, cluster: Object) -> dict[str, str]:
+def annotated_parameters(template: Object, cluster: Cluster) -> dict[str, str]:
     """Return the parameters in a cluster's annotation ``tiphys.dev/TEMPLATE``, a list of ``name=value`` pairs.
 
     The names are validated here, because Argo silently accepts parameters that a template does not declare. The
@@ -148,9 +128,9 @@ def annotated_parameters(template: Object, cluster: Object) -> dict[str, str]:
     return _read_annotation(template, cluster, f"tiphys.dev/{template['metadata']['name']}")
 
 
-def _read_annotation(template: Object, cluster: Object, key: str) -> dict[str, str]:
-    name = str(template["metadata"]["name"])
-    text = str((cluster["metadata"].get("annotations") or {}).get(key) or "")
+def _read_annotation(template: Object, cluster: Cluster, key: str) -> dict[str, str]:
+    name = name_of(template)
+    text = str(cluster.annotations.get(key) or "")
     if name == PRUNE or not text:
         return {}
     known = [str(declared["name"]) for declared in template["spec"].get("arguments", {}).get("parameters") or []]

@@ -18,8 +18,9 @@ from steps.clients.kube.scheduling import (
     selector_matches,
     unreachable_claims,
 )
-from steps.cluster.client import Kube
+from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.policy.declared import read_declarations
+from steps.cluster.resource import API_GROUP, Cluster
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import BadParameters, Refused
 from steps.drills.faults.drain import permissions
@@ -40,7 +41,7 @@ RIGHTS = (
     ("list", "poddisruptionbudgets", "", "policy"),
     ("list", "persistentvolumeclaims", "", ""),
     ("list", "persistentvolumes", "", ""),
-    ("list", "innodbclusters", "", "mysql.oracle.com"),
+    ("list", CLUSTERS, "", API_GROUP),
 )
 """Cluster-wide permissions that a drain requires, as (verb, resource, subresource, API group)."""
 
@@ -190,7 +191,7 @@ def inspect_node(kube: Kube, cluster: str, topology: Topology, options: DrainOpt
         missing_permissions=missing,
         clusters_that_block=clusters_that_block(
             other_clusters,
-            kube.everywhere("innodbclusters"),
+            map(Cluster, kube.everywhere(CLUSTERS)),
             {namespace: read_declarations(kube.within(namespace), foreign=True) for namespace, _ in other_clusters},
         )
         if other_clusters

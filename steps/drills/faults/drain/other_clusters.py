@@ -16,6 +16,7 @@ from steps.cluster.locks.cluster_lock import read
 from steps.cluster.policy.declaration import PROTECTED
 from steps.cluster.policy.declared import Declarations
 from steps.cluster.policy.production import is_production, is_protected
+from steps.cluster.resource import Cluster
 from steps.drills.faults.drain.eviction import REJOIN_SECONDS
 from steps.drills.guards import ALLOWED_LABEL, ENVIRONMENT_LABEL
 
@@ -60,7 +61,7 @@ def recently_restarted(servers: Iterable[Object], now: datetime) -> str:
 
 
 def clusters_that_block(
-    pods: Mapping[Key, Sequence[str]], clusters: Iterable[Object], declared: Mapping[str, Declarations] | None = None
+    pods: Mapping[Key, Sequence[str]], clusters: Iterable[Cluster], declared: Mapping[str, Declarations] | None = None
 ) -> list[str]:
     """Return one reason for each other cluster whose pods must not be evicted.
 
@@ -69,13 +70,13 @@ def clusters_that_block(
         clusters: All InnoDBClusters in all namespaces.
         declared: The declared clusters, by namespace.
     """
-    by_key = {(str(cluster["metadata"].get("namespace") or ""), name_of(cluster)): cluster for cluster in clusters}
+    by_key = {(cluster.namespace, cluster.name): cluster for cluster in clusters}
     reasons = []
     for key, names in sorted(pods.items()):
         if (blocking := by_key.get(key)) is None:
             continue  # Pods left over from a deleted cluster need no protection.
         declarations = (declared or {}).get(key[0], Declarations())
-        labels = declarations.apply(blocking)["metadata"].get("labels") or {}
+        labels = declarations.apply(blocking).labels
         if refusal := declarations.drill_refusal(key[1]):
             reason = refusal
         elif labels.get(ALLOWED_LABEL) != "allowed":

@@ -6,7 +6,7 @@ import textwrap
 from collections.abc import Iterator, Sequence
 
 from steps.cluster.policy.settings import SETTINGS
-from steps.core.report.text import join_names
+from steps.core.report.text import DRY_RUN, join_names
 from steps.core.report.verdict import count
 from steps.drills.faults.drain.eviction import FINISHED, MARGIN_SECONDS, OWN_STEP, Action, Decision, servers_that_wait
 from steps.drills.faults.drain.inventory import DrainOptions, NodeInventory
@@ -48,7 +48,7 @@ def plan(
         hands_over: Whether a switchover precedes the drain.
         backups: Lines that describe the status of the latest good backup.
     """
-    opening = "Dry run, nothing was changed. Plan:" if dry_run else "Plan:"
+    opening = f"{DRY_RUN} Plan:" if dry_run else "Plan:"
     lines = [opening]
     for label, text in _plan_items(facts, inventory, options, seconds, hands_over, backups):
         # Do not break names at hyphens, so that they can be copied.

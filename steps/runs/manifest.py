@@ -1,0 +1,55 @@
+"""Builds the Workflows that steps create, and reads the arguments and steps of existing ones."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from steps.clients.kube.api import Object
+from steps.clients.kube.workflows import instance_labels, nodes_of
+from steps.core.parameters import spelling
+
+TRIGGER_LABEL, CLUSTER_LABEL, TEMPLATE_LABEL = "tiphys.dev/trigger", "tiphys.dev/cluster", "tiphys.dev/template"
+TTL = {"secondsAfterSuccess": 7 * 86400, "secondsAfterFailure": 30 * 86400}
+"""How long a finished run is retained."""
+
+
+def run_manifest(name: str, template: str, trigger: str, arguments: Mapping[str, str], source: Object | None) -> Object:
+    """Return a Workflow that runs a WorkflowTemplate on one cluster.
+
+    Args:
+        trigger: Value of the label tiphys.dev/trigger.
+        arguments: The run's parameters, including `cluster`.
+        source: A template or run. The new run is assigned to the same Argo controller.
+    """
+    labels = {
+        "app.kubernetes.io/part-of": "tiphys",
+        TRIGGER_LABEL: trigger,
+        CLUSTER_LABEL: arguments["cluster"],
+        TEMPLATE_LABEL: template,
+        **instance_labels(source),
+    }
+    return {
+        "apiVersion": "argoproj.io/v1alpha1",
+        "kind": "Workflow",
+        "metadata": {"name": name, "labels": labels},
+        "spec": {
+            "workflowTemplateRef": {"name": template},
+            "arguments": {"parameters": [{"name": key, "value": value} for key, value in sorted(arguments.items())]},
+            "ttlStrategy": dict(TTL),
+        },
+    }
+
+
+def arguments_of(run: Mapping[str, Any]) -> dict[str, str]:
+    parameters = ((run.get("spec") or {}).get("arguments") or {}).get("parameters") or []
+    return {parameter["name"]: str(parameter.get("value", "")) for parameter in parameters}
+
+
+def is_dry_run(arguments: Mapping[str, object]) -> bool:
+    return spelling.normalize("boolean", str(arguments.get("dry-run"))) == "true"
+
+
+def step_nodes(run: Object) -> list[Object]:
+    """Return the nodes of a run that are pods. Other nodes, such as approvals, change nothing."""
+    return [node for node in nodes_of(run).values() if node.get("type") == "Pod"]
