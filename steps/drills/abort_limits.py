@@ -1,4 +1,4 @@
-"""Conditions that abort a running drill: the kill switch, a signal, or an exceeded limit."""
+"""The limits of a running drill: its recovery timeout, and the kill switch and other conditions that abort it."""
 
 from __future__ import annotations
 
@@ -10,15 +10,28 @@ from dataclasses import dataclass
 from steps.cluster.client import Kube
 from steps.core.errors import StepError
 from steps.core.log import log
+from steps.drills.faults.evidence import Target
+from steps.drills.faults.fault import Fault
 from steps.drills.faults.samples import GroupSnapshot
 from steps.drills.guards import is_switched_off, kill_switch_message, read_kill_switch
-from steps.drills.parameters import DrillParameters
+from steps.drills.options import DrillParameters
 from steps.drills.workload.attempts import Attempt
 
 WRITE_BUDGET_FACTOR, MIN_WRITE_LIMIT_SECONDS = 4.0, 120.0
 """The default abort limit for write downtime is four times the downtime budget, but at least 120 seconds."""
 KILL_SWITCH_INTERVAL = 1.0
 """Seconds between reads of the kill switch."""
+
+OPERATOR_SECONDS = 30.0
+"""Interval at which Oracle's operator retries a new pod that has not joined the group.
+
+See `delay=30` in on_pod_create, operator_cluster.py of 9.1.0-2.2.2.
+"""
+JOIN_SECONDS = 150.0
+"""Time allowed for one member to start, join and catch up. The operator rejoins members one at a time.
+
+With Oracle's operator, a busy machine and little data, this took 65 to 120 s.
+"""
 
 
 class KillSwitch(threading.Thread):
@@ -127,3 +140,8 @@ def last_acknowledged(clients: Iterable[Sequence[Attempt]]) -> float | None:
 
 StopReason = Callable[[], str]
 """A callback that returns the reason to stop a drill, or an empty string to continue."""
+
+
+def recovery_timeout(fault: Fault, target: Target) -> float:
+    """Return the seconds allowed to restore full redundancy, including the time for the old pod to terminate."""
+    return fault.termination_seconds(target) + OPERATOR_SECONDS + JOIN_SECONDS * len(target.all_targets)

@@ -135,7 +135,7 @@ def _rounded(at: float | None) -> float | None:
 
 def to_json(measurement: Measurement) -> dict[str, Any]:
     """Convert a measurement to JSON values. Identical group views are stored only once."""
-    views: list[Any] = []
+    views: list[dict[str, Any]] = []
     index: dict[View, int] = {}
 
     def view_index(view: View | None) -> int | None:

@@ -1,10 +1,15 @@
-"""Command-line options shared by the steps of a failover drill."""
+"""The parameters of a drill, and the command-line options that set them."""
 
 from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import urlsplit
 
 import click
 
 from steps.core.declare import option
+from steps.core.parameters import Text
 from steps.drills.faults.registry import FAULTS
 
 fault = option(
@@ -99,3 +104,72 @@ keep_ledger = option(
     default=False,
     help="Keep the drill's rows in the tiphys.ledger table instead of removing them at the end.",
 )
+
+APP_URL_ANNOTATION = "tiphys.dev/app-url"
+"""InnoDBCluster annotation with the application URL. It is used if `--app-url` is not set."""
+NO_APP_URL = "none"
+"""The `--app-url` value that disables application monitoring even if the cluster is annotated with a URL."""
+
+
+class AppUrl(Text):
+    """An HTTP or HTTPS URL without credentials, or ``none``."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        text = str(value)
+        if text == NO_APP_URL:
+            return text
+        # Check for credentials first, because the other error messages quote the URL and could reveal a password.
+        if "@" in text:
+            self.fail("the URL must not contain credentials; remove the part before the @", param, ctx)
+        text = super().convert(text, param, ctx)
+        try:
+            parts = urlsplit(text)
+            is_valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
+            problem = "" if is_valid else "not a valid http:// or https:// URL"
+        except ValueError as error:
+            problem = str(error)
+        if problem:
+            self.fail(f"{text[:60]!r}: {problem}; expected a URL such as http://shop/health", param, ctx)
+        return text
+
+
+APP_URL = AppUrl("an application URL", "A-Za-z0-9:/.?=&%_~+,;-", 500, first="hn")
+
+
+app_url = option(
+    "--app-url",
+    type=APP_URL,
+    default=None,
+    help="HTTP or HTTPS URL of an application that uses the cluster. It is requested ten times per second "
+    f"to measure application downtime. If empty, the cluster's {APP_URL_ANNOTATION} annotation is used, if "
+    "present.",
+)
+
+app_verify_tls = option(
+    "--app-verify-tls",
+    type=click.BOOL,
+    default=True,
+    help="Whether to verify the application's HTTPS certificate.",
+)
+
+
+@dataclass(frozen=True)
+class DrillParameters:
+    """The workload settings, budgets and limits of a drill. See :mod:`steps.drills.options` for each field."""
+
+    max_write_downtime_seconds: float = 30.0
+    max_lost_writes: int = 0
+    steady_seconds: float = 3.0
+    settle_seconds: float = 2.0
+    timeout_seconds: float = 0.0
+    write_interval_ms: int = 20
+    writers: int = 4
+    readers: int = 2
+    hold_seconds: float = 30.0
+    survivor: str = "primary"
+    allow_outage: bool = False
+    abort_no_quorum_seconds: float = 30.0
+    abort_no_primary_seconds: float = 90.0
+    abort_write_downtime_seconds: float = 0.0
+    app_url: str = ""
+    app_verify_tls: bool = True

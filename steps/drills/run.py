@@ -21,15 +21,14 @@ from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.hold import acquire_lock
 from steps.core.errors import Refused
 from steps.core.log import log
-from steps.drills.abort_limits import AbortLimits, KillSwitch, StopReason, last_acknowledged
+from steps.drills.abort_limits import AbortLimits, KillSwitch, StopReason, last_acknowledged, recovery_timeout
 from steps.drills.faults.evidence import Evidence, Proof, Target
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.samples import GroupSnapshot, GroupViewAggregator
 from steps.drills.guards import DrillFacts, require_safe
 from steps.drills.injection import Injection
 from steps.drills.measurement import Measurement
-from steps.drills.parameters import DrillParameters
-from steps.drills.recovery_limit import recovery_timeout
+from steps.drills.options import DrillParameters
 from steps.drills.sampler import GroupSampler
 from steps.drills.target import (
     as_last_seen,
@@ -42,10 +41,9 @@ from steps.drills.target import (
 )
 from steps.drills.workload import http_clients
 from steps.drills.workload.app_endpoint import AppEndpoint
-from steps.drills.workload.attempts import Attempt, Outcome
+from steps.drills.workload.attempts import STEADY_LIMIT_SECONDS, Attempt, Outcome, steady_since, unsteady
 from steps.drills.workload.clock import Clock, Heartbeat
 from steps.drills.workload.http_summary import as_attempts
-from steps.drills.workload.steady_state import STEADY_LIMIT_SECONDS, steady_since, unsteady
 from steps.drills.workload.write_clients import Endpoint, WorkloadClients
 
 TICK_SECONDS = 0.05

@@ -43,7 +43,7 @@ class MemberSampler(threading.Thread):
         self._pod, self._address, self._credentials, self._port = pod, address, credentials, port
         self._clock, self._on_sample = clock, on_sample
         self._stopped = threading.Event()
-        self._connection: Connection = None
+        self._connection: Connection | None = None
         self._connected_to = ""
         self._server_started: float | None = None
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from steps.cluster import client
 from steps.core.declare import artifact, input_file, outputs_folder, parameter, step, target_options
 from steps.core.errors import BadParameters
 from steps.drills import options
@@ -36,9 +37,8 @@ def drill_verify(namespace: str, cluster: str, keep_ledger: bool, measurement: P
 
 def write_verification(measured: Measurement, folder: Path, *, keep_ledger: bool) -> Path:
     """Verify a drill's writes on every member, save the result in `folder`, and return the file's path."""
-    from steps.cluster.client import connect
     from steps.drills.workload.verification import save, verify
 
     path = folder / FILE
-    save(verify(connect(measured.namespace), measured, keep_ledger=keep_ledger), path)
+    save(verify(client.connect(measured.namespace), measured, keep_ledger=keep_ledger), path)
     return path

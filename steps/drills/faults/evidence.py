@@ -257,3 +257,18 @@ def router_recovered(target: Target, evidence: Evidence) -> PodSample | None:
 
 def _restarted(before: PodSample | None, current: PodSample) -> bool:
     return before is not None and current.pod == before.pod and current.container != before.container
+
+
+def outage_proof(target: Target, evidence: Evidence) -> Proof | None:
+    """Return proof that an outage took effect, or None if there is none yet."""
+    quorum_proof = quorum_loss(target, evidence)
+    process_proofs = [process_replaced(member, evidence) for member in target.all_targets]
+    proofs = [proof for proof in process_proofs if proof is not None]
+    if quorum_proof is None or len(proofs) < len(process_proofs):
+        return None
+    unresponsive_times = [
+        since for member in target.all_targets if (since := unresponsive_since(member, evidence)) is not None
+    ]
+    at = min([*unresponsive_times, *(proof.at for proof in proofs), quorum_proof.at])
+    seen_at = max([quorum_proof.at, *(proof.seen_at for proof in proofs)])
+    return Proof(at, seen_at, "; ".join([*(proof.text for proof in proofs), quorum_proof.text]))

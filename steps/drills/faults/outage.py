@@ -14,10 +14,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import StepError
-from steps.drills.faults.evidence import Evidence, Proof, Target
-from steps.drills.faults.fault import Fault, FaultContext
-from steps.drills.faults.outage_evidence import outage_proof
-from steps.drills.faults.server_signal import KILL, pid_file, signal_server
+from steps.drills.faults.evidence import Evidence, Proof, Target, outage_proof
+from steps.drills.faults.fault import KILL, Fault, FaultContext, pid_file, signal_server
 
 
 class Outage(Fault):

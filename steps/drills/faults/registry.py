@@ -21,12 +21,11 @@ from steps.drills.faults.evidence import (
     process_replaced,
     target_pod_replaced,
 )
-from steps.drills.faults.fault import Fault, FaultContext
+from steps.drills.faults.fault import KILL, Fault, FaultContext, signal_server
 from steps.drills.faults.freeze import Freeze
 from steps.drills.faults.outage import FullOutage, QuorumLoss
 from steps.drills.faults.partition import Partition
 from steps.drills.faults.router_kill import RouterKill
-from steps.drills.faults.server_signal import KILL, signal_server
 
 
 class Switchover(Fault):

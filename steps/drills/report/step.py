@@ -1,12 +1,14 @@
-"""The `drill-report` step, which verifies a drill's writes, writes its report and exits with the verdict."""
+"""The `drill-report` step, and `drill-late-report` for a drill that was stopped before its report step."""
 
 from __future__ import annotations
 
 import json
 import os
+from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from steps.clients.s3.bucket import Bucket
 from steps.core.declare import artifact, input_file, outputs_folder, parameter, step
 from steps.core.log import log
 from steps.core.report.verdict import ERRORS
@@ -18,6 +20,8 @@ from steps.drills.report.result import Result, evaluate, to_json
 from steps.drills.verify import FILE as VERIFICATION
 from steps.drills.verify import write_verification
 from steps.drills.workload import verification as verifications
+
+FILES = ("report.html", "report.json", "report.xml")
 
 
 @dataclass(frozen=True)
@@ -59,20 +63,19 @@ def drill_report(keep_ledger: bool, measurement: Path, verification: Path | None
         verification = write_verification(measured, folder, keep_ledger=keep_ledger)
     result = evaluate(measured, verifications.load(verification))
     outputs = replace(write(result, folder), verification=verification)
-    log(
-        "verdict-reached",
-        verdict=result.verdict.outcome,
-        sentence=result.verdict.sentence,
-        reasons=result.verdict.reasons,
-    )
+    _log_verdict(result)
     if error := ERRORS.get(result.verdict.outcome):
         raise error(f"{result.verdict.outcome}: {' '.join(result.verdict.reasons)}", outputs=outputs)
     return outputs
 
 
-def write(result: object, folder: Path) -> DrillReportOutputs:
+def _log_verdict(result: Result) -> None:
+    verdict = result.verdict
+    log("verdict-reached", verdict=verdict.outcome, sentence=verdict.sentence, reasons=verdict.reasons)
+
+
+def write(result: Result, folder: Path) -> DrillReportOutputs:
     """Write the three reports into `folder` and return the step's outputs."""
-    assert isinstance(result, Result)
     html, json_path, xml = folder / "report.html", folder / "report.json", folder / "report.xml"
     html.write_text(page.render(result))
     json_path.write_text(json.dumps(to_json(result), indent=1) + "\n")
@@ -92,3 +95,51 @@ def write(result: object, folder: Path) -> DrillReportOutputs:
         xml=xml,
         verification=None,
     )
+
+
+@dataclass(frozen=True)
+class LateReportOutputs:
+    made: bool = parameter("Whether this step wrote a report.")
+    verdict: str = parameter(
+        "Verdict in the run's report: PASS, FAIL, INVALID or ABORTED. Empty if there is no report.", is_global=True
+    )
+    html: Path | None = artifact("HTML report.", FILES[0])
+    json: Path | None = artifact("JSON report.", FILES[1])
+    xml: Path | None = artifact("JUnit XML report.", FILES[2])
+
+
+@step("drill-late-report")
+def drill_late_report() -> LateReportOutputs:
+    """Write the report of a drill that was stopped before its report step, if a measurement exists."""
+    with closing(Bucket.from_environment(connections=1)) as bucket:
+        return late_report(bucket, os.environ.get("TIPHYS_ARTIFACT_FOLDER", ""), outputs_folder())
+
+
+def late_report(bucket: Bucket, source: str, folder: Path) -> LateReportOutputs:
+    """Create the report from the run's artifacts, unless the run already has one.
+
+    Args:
+        source: The run's folder in the bucket.
+        folder: Local directory for the report.
+    """
+    stored_keys = bucket.keys(f"{source}/")
+    if f"{source}/{FILES[1]}" in stored_keys:
+        log("report-skipped", why="the drill already has a report")
+        return LateReportOutputs(False, read_verdict(bucket.get(f"{source}/{FILES[1]}")), None, None, None)
+    if f"{source}/{MEASUREMENT}" not in stored_keys:
+        log("report-skipped", why="nothing was measured")
+        return LateReportOutputs(False, "", None, None, None)
+    for name in (MEASUREMENT, VERIFICATION):
+        if f"{source}/{name}" in stored_keys:
+            (folder / f"kept-{name}").write_bytes(bucket.get(f"{source}/{name}"))
+    verification_file = folder / f"kept-{VERIFICATION}"
+    verification = verifications.load(verification_file) if verification_file.exists() else None
+    result = evaluate(measurements.load(folder / f"kept-{MEASUREMENT}"), verification)
+    report = write(result, folder)
+    _log_verdict(result)
+    return LateReportOutputs(True, report.verdict, report.html, report.json, report.xml)
+
+
+def read_verdict(report: bytes) -> str:
+    """Return the verdict from a ``report.json``, so that the exit handler can publish it as a global output."""
+    return str(json.loads(report).get("verdict") or "")

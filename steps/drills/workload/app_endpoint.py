@@ -3,46 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 from urllib.parse import urlsplit
 
 import click
 
 from steps.cluster.client import Kube
 from steps.cluster.policy.declared import with_declared
-from steps.core.declare import option
 from steps.core.errors import BadParameters
-from steps.core.parameters import Text
-
-ANNOTATION = "tiphys.dev/app-url"
-"""InnoDBCluster annotation with the application URL. It is used if `--app-url` is not set."""
-NONE = "none"
-"""The `--app-url` value that disables application monitoring even if the cluster is annotated with a URL."""
-
-
-class AppUrl(Text):
-    """An HTTP or HTTPS URL without credentials, or ``none``."""
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        text = str(value)
-        if text == NONE:
-            return text
-        # Check for credentials first, because the other error messages quote the URL and could reveal a password.
-        if "@" in text:
-            self.fail("the URL must not contain credentials; remove the part before the @", param, ctx)
-        text = super().convert(text, param, ctx)
-        try:
-            parts = urlsplit(text)
-            is_valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
-            problem = "" if is_valid else "not a valid http:// or https:// URL"
-        except ValueError as error:
-            problem = str(error)
-        if problem:
-            self.fail(f"{text[:60]!r}: {problem}; expected a URL such as http://shop/health", param, ctx)
-        return text
-
-
-APP_URL = AppUrl("an application URL", "A-Za-z0-9:/.?=&%_~+,;-", 500, first="hn")
+from steps.drills.options import APP_URL, APP_URL_ANNOTATION, NO_APP_URL
 
 
 @dataclass(frozen=True)
@@ -75,14 +43,14 @@ def find_app_endpoint(kube: Kube, cluster: str, app_url: str | None, *, verify_t
     url = app_url
     if url is None:
         resource = with_declared(kube, kube.cluster(cluster))
-        annotation = str(resource.annotations.get(ANNOTATION) or "")
+        annotation = str(resource.annotations.get(APP_URL_ANNOTATION) or "")
         try:
             url = APP_URL.convert(annotation, None, None) if annotation else None
         except click.UsageError as error:
             raise BadParameters(
-                f"Annotation {ANNOTATION} of cluster {cluster} is not a valid application URL: {error.message}"
+                f"Annotation {APP_URL_ANNOTATION} of cluster {cluster} is not a valid application URL: {error.message}"
             ) from error
-    if url is None or url == NONE:
+    if url is None or url == NO_APP_URL:
         return None
     return AppEndpoint(url, _service_address(kube, urlsplit(url).hostname or ""), verify_tls)
 
@@ -100,20 +68,3 @@ def _service_address(kube: Kube, host: str) -> str:
     service = kube.find("services", name)
     address = str((service or {}).get("spec", {}).get("clusterIP") or "")
     return "" if address == "None" else address
-
-
-app_url = option(
-    "--app-url",
-    type=APP_URL,
-    default=None,
-    help="HTTP or HTTPS URL of an application that uses the cluster. It is requested ten times per second "
-    f"to measure application downtime. If empty, the cluster's {ANNOTATION} annotation is used, if "
-    "present.",
-)
-
-app_verify_tls = option(
-    "--app-verify-tls",
-    type=click.BOOL,
-    default=True,
-    help="Whether to verify the application's HTTPS certificate.",
-)

@@ -13,13 +13,16 @@ import functools
 import math
 import socket
 import threading
+import time
 from collections.abc import Callable
 from importlib.metadata import version
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
-from steps.clients.mysql.connection import Connection
 from steps.core.errors import Refused
 from steps.drills.workload.app_endpoint import AppEndpoint
+
+if TYPE_CHECKING:
+    from aiohttp import ClientSession
 
 INTERVAL_SECONDS = 0.1
 """Interval between HTTP requests to the application."""
@@ -139,7 +142,7 @@ class HttpClients(threading.Thread):
         if not task.cancelled() and (error := task.exception()) is not None:
             self.died = f"{type(error).__name__}: {error}"
 
-    async def _record_request(self, session: Connection, start: float) -> None:
+    async def _record_request(self, session: ClientSession, start: float) -> None:
         status, error = await _get(session, self._app_endpoint.url, self._answer_seconds)
         self.requests.append(Request(start, self._clock(), status, error))
 
@@ -150,7 +153,6 @@ def require_answers(app_endpoint: AppEndpoint, *, answer_seconds: float = ANSWER
     Raises:
         Refused: A probe failed, so the effect of a fault on the application could not be measured.
     """
-    import time
 
     async def ask() -> list[tuple[int, str]]:
         async with _session(app_endpoint, answer_seconds) as session:
@@ -187,7 +189,7 @@ def unsteady(requests: list[Request], required_seconds: float, now: float) -> st
     return f"{len(failed)} of the last {len(recent)} requests failed ({kinds})"
 
 
-def _session(app_endpoint: AppEndpoint, answer_seconds: float) -> Any:
+def _session(app_endpoint: AppEndpoint, answer_seconds: float) -> ClientSession:
     import aiohttp
     from aiohttp.abc import AbstractResolver, ResolveResult
 
@@ -227,7 +229,7 @@ def _session(app_endpoint: AppEndpoint, answer_seconds: float) -> Any:
     )
 
 
-async def _get(session: Connection, url: str, answer_seconds: float) -> tuple[int, str]:
+async def _get(session: ClientSession, url: str, answer_seconds: float) -> tuple[int, str]:
     """Send one GET request and return its status code and error description."""
     import aiohttp
 

@@ -32,12 +32,11 @@ from steps.core.errors import BadParameters, Refused, StepError, TimedOut
 from steps.core.log import log
 from steps.core.polling import poll
 from steps.drills.workload.app_endpoint import AppEndpoint, find_app_endpoint
-from steps.drills.workload.attempts import Outcome
+from steps.drills.workload.attempts import STEADY_LIMIT_SECONDS, Outcome, steady_since, unsteady
 from steps.drills.workload.clock import Clock, Heartbeat
 from steps.drills.workload.downtime import Downtime, downtime
 from steps.drills.workload.http_clients import HttpClients
 from steps.drills.workload.http_summary import HttpAvailability, summarize
-from steps.drills.workload.steady_state import STEADY_LIMIT_SECONDS, steady_since, unsteady
 from steps.drills.workload.verification import Verification, clear_unless_diverged, verify
 from steps.drills.workload.write_clients import ClientHistory, ClientRecord, Endpoint, WorkloadClients
 

@@ -181,7 +181,7 @@ def verify(kube: Kube, record: ClientHistory, *, keep_ledger: bool = False) -> V
     credentials = root_credentials(kube, cluster)
     topology = _with_primary(kube, record.cluster, credentials)
     if topology.primary is None:
-        unreachable = [f"{pod}: {why}" for pod, why in topology.unreachable.items()]
+        unreachable = [f"{pod}: {error}" for pod, error in topology.unreachable.items()]
         log("primary-missing", group=topology.summary())
         return replace(compare(record, [], {}, topology.expected), unchecked=[topology.summary(), *unreachable])
     copies, ids_by_pod, diverged = _read_and_keep_evidence(topology, credentials, record.run, CATCH_UP_SECONDS)

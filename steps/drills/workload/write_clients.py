@@ -150,7 +150,7 @@ class Client(threading.Thread):
             if self._connection is None or _was_closed(self._connection):
                 self._drop()
                 self._server = ""
-                self._connect()
+                self._connection = self._connect()
                 connected = self._clock()
             sent = True
             self._connection.cmd_query(self._statement(sequence))
@@ -192,7 +192,7 @@ class Client(threading.Thread):
             attempt = self.record.attempts[sequence]
             self.record.attempts[sequence] = attempt._replace(end=end, outcome=outcome, code=code, late=True)
 
-    def _connect(self) -> None:
+    def _connect(self) -> Connection:
         endpoint = self._endpoint
         connection = connect(
             endpoint.host,
@@ -207,7 +207,7 @@ class Client(threading.Thread):
         except BaseException:
             connection.shutdown()
             raise
-        self._connection = connection
+        return connection
 
     def _drop(self) -> None:
         if self._connection is not None:

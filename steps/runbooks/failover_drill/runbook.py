@@ -25,11 +25,11 @@ RUNBOOK = Declaration(
 
 STEPS = {
     "drill-measure": (
-        "steps.runbooks.failover_drill.measure:drill_measure",
+        "steps.runbooks.failover_drill.step:drill_measure",
         "Inject a fault and measure the effect on clients.",
     ),
     "drill-preflight": (
-        "steps.runbooks.failover_drill.preflight:drill_preflight",
+        "steps.runbooks.failover_drill.step:drill_preflight",
         "Check that a drill is allowed and safe.",
     ),
 }

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import suppress
+from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.workflows import is_over, phase_of
+from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.cluster.client import Kube
 from steps.core.errors import Refused
 from steps.core.log import log
 from steps.drills.stop_drills import LABEL, OWNER_UID
 from steps.runbooks.game_day.plan import Entry, child_name
-from steps.runbooks.game_day.state import State
+from steps.runbooks.game_day.state import DrillRun, State
 from steps.runs.manifest import run_manifest
 
 
@@ -65,3 +68,29 @@ def set_owner(kube: Kube, parent: Object, child: Object) -> None:
     if not child["metadata"].get("ownerReferences"):
         with suppress(NotFound):
             kube.patch("workflows", str(child["metadata"]["name"]), {"metadata": {"ownerReferences": [owner]}})
+
+
+def report_of(bucket: Bucket, child: DrillRun) -> dict[str, Any] | None:
+    """Return a drill's report.json, or None if it is missing or unreadable."""
+    if not child.report:
+        return None
+    try:
+        report: Any = json.loads(bucket.get(child.report))
+    except ObjectNotFound:
+        log("report-missing", run=child.run, key=child.report)
+        return None
+    except ValueError as error:
+        log("report-unreadable", run=child.run, key=child.report, why=str(error))
+        return None
+    return report if isinstance(report, dict) else None
+
+
+def copy_page(bucket: Bucket, child: DrillRun, target: str) -> bool:
+    """Copy a drill's HTML report to the key `target`, and return whether the report existed."""
+    if not child.page:
+        return False
+    try:
+        bucket.put(target, bucket.get(child.page))
+    except ObjectNotFound:
+        return False
+    return True

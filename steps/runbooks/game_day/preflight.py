@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from steps.clients.kube.kubectl import kubectl
+from steps.cluster import client
 from steps.cluster.policy.declared import read_declarations
 from steps.cluster.policy.production import is_production
 from steps.core.declare import parameter, step, target_options
@@ -32,13 +33,12 @@ def game_day_preflight(
     namespace: str, cluster: str, workflow: str, drills: str, allow_outage: bool, dry_run: bool
 ) -> GameDayPreflightOutputs:
     """Check the list of drills and the cluster, and show the plan. A dry run ends after this step."""
-    from steps.cluster.client import connect
     from steps.drills.guards import ALLOWED_LABEL, is_switched_off, kill_switch_message, read_kill_switch
     from steps.runbooks.game_day import plan
     from steps.runbooks.game_day.steady_state import check_steady_state
 
     entries = plan.read(drills, allow_outage=allow_outage)
-    kube = connect(namespace)
+    kube = client.connect(namespace)
     declarations = read_declarations(kube)
     resource = declarations.apply(kube.cluster(cluster))
     labels = resource.labels

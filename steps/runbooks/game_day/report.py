@@ -9,12 +9,13 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
 from steps.core.declare import artifact, outputs_folder, parameter, step, target_options
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.report.verdict import ERRORS, Outcome
-from steps.drills.report.late_step import LateReportOutputs, read_verdict
-from steps.runbooks.game_day import collect, history, junit, options, page, state
+from steps.drills.report.step import LateReportOutputs, read_verdict
+from steps.runbooks.game_day import drill_runs, history, junit, options, page, state
 from steps.runbooks.game_day.result import GameDayOptions, Result, evaluate, records_of, to_json
 from steps.runbooks.game_day.state import State
 from steps.runbooks.game_day.stop import finalize
@@ -82,8 +83,6 @@ def game_day_late_report(
     regression_floor_seconds: float,
 ) -> GameDayLateReportOutputs:
     """Write the report of a game day that started but was stopped before its report step."""
-    from steps.cluster.client import connect
-
     criteria = GameDayOptions(min_score, fail_on_regression, regression_percent, regression_floor_seconds)
     with closing(Bucket.from_environment(connections=4)) as bucket:
         day_state = state.load(bucket, workflow)
@@ -94,7 +93,7 @@ def game_day_late_report(
         if report_key in bucket.keys(f"{state.folder(workflow)}/"):
             log("report-skipped", why="the game day already has a report")
             return GameDayLateReportOutputs(False, read_verdict(bucket.get(report_key)), None, None, None)
-        finalize(connect(namespace), day_state)
+        finalize(client.connect(namespace), day_state)
         state.save(bucket, day_state)
         outputs, _ = make(bucket, day_state, criteria, outputs_folder())
         return GameDayLateReportOutputs(True, outputs.verdict, outputs.html, outputs.json, outputs.xml)
@@ -104,7 +103,7 @@ def make(
     bucket: Bucket, day_state: State, criteria: GameDayOptions, folder: Path
 ) -> tuple[GameDayReportOutputs, Result]:
     """Evaluate a game day, update the drill history, and write the HTML, JSON and JUnit reports to `folder`."""
-    reports = {number: collect.report_of(bucket, child) for number, child in day_state.children.items()}
+    reports = {number: drill_runs.report_of(bucket, child) for number, child in day_state.children.items()}
     for record in records_of(day_state, reports).values():
         history.write(bucket, record)
     faults = {entry.fault for entry in day_state.entries}
@@ -117,7 +116,7 @@ def make(
     pages = frozenset(
         drill.number
         for drill in result.drills
-        if drill.child and collect.copy_page(bucket, drill.child, f"{day_folder}/{page.page_name(drill)}")
+        if drill.child and drill_runs.copy_page(bucket, drill.child, f"{day_folder}/{page.page_name(drill)}")
     )
     html, json_path, xml = folder / "report.html", folder / "report.json", folder / "report.xml"
     html.write_text(page.render(result, pages))

@@ -26,6 +26,7 @@ from steps.clients.kube.workflows import (
     suspended_nodes,
 )
 from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.core import polling
 from steps.core.declare import option, parameter, step, target_options
@@ -35,7 +36,7 @@ from steps.drills import stop_drills
 from steps.drills.guards import is_switched_off, kill_switch_message, read_kill_switch
 from steps.drills.stop_drills import stopping
 from steps.runbooks.game_day import drill_runs, options, plan, state
-from steps.runbooks.game_day.collect import report_of
+from steps.runbooks.game_day.drill_runs import report_of
 from steps.runbooks.game_day.state import DrillRun, State, now
 from steps.runbooks.game_day.steady_state import ClusterStatus, check_steady_state, wait_until_steady
 
@@ -88,14 +89,13 @@ def game_day_run(
 
     The step succeeds even if drills fail or the game day is stopped. The report shows the outcome.
     """
-    from steps.cluster.client import connect
     from steps.core.termination import stop_on_sigterm
 
     stop_reason = stop_on_sigterm()
     entries = plan.read(drills, allow_outage=allow_outage)
     with closing(Bucket.from_environment(connections=2)) as bucket:
         stored = state.load(bucket, workflow)
-        kube = connect(namespace)
+        kube = client.connect(namespace)
         day_state = stored or state.State(workflow, namespace, cluster, state.now(), entries)
         if stored is None:
             day_state.cluster_uid = kube.cluster(cluster).uid

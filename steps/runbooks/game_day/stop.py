@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from steps.clients.kube.workflows import artifact_key, phase_of
+from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.core.declare import option, parameter, step
 from steps.core.errors import Temporary
@@ -30,9 +31,7 @@ class GameDayStopOutputs:
 @options.workflow
 def game_day_stop(namespace: str, workflow: str) -> GameDayStopOutputs:
     """Stop a game day's running drills, and wait until each has rolled back its changes."""
-    from steps.cluster.client import connect
-
-    running = stop_drills.stop_all(connect(namespace), workflow, LIMIT_SECONDS)
+    running = stop_drills.stop_all(client.connect(namespace), workflow, LIMIT_SECONDS)
     if running:
         raise Temporary(
             f"These drills were still running {LIMIT_SECONDS:.0f} s after the stop request: {', '.join(running)}. "

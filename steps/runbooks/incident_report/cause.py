@@ -13,7 +13,7 @@ from steps.cluster.operator.names import MEMBERSHIP_ANNOTATION
 from steps.cluster.spec.source import lookup
 from steps.cluster.waiting import is_being_created, is_rejected
 from steps.core.timestamps import parse_time
-from steps.runbooks.incident_report import error_log, log_signs, own_runs, pod_signs
+from steps.runbooks.incident_report import attribution, error_log, log_signs, pod_signs
 from steps.runbooks.incident_report.error_log import Line
 from steps.runbooks.incident_report.evidence import Evidence, event_time
 from steps.runbooks.incident_report.signs import Kind, Sign, within
@@ -172,7 +172,7 @@ def _main_signs(evidence: Evidence, episode: Sequence[Sign]) -> list[Sign]:
         origins = [sign for sign in origins if sign.kind not in _REACTIONS or within(sign.at, episode[0].at, 0, 10)]
     # Prefer failures that were not caused by a Tiphys run.
     # Clean shutdowns alone are not evidence of an unplanned failure, because planned restarts cause them too.
-    unplanned = [sign for sign in origins if not own_runs.responsible(evidence, sign)]
+    unplanned = [sign for sign in origins if not attribution.responsible(evidence, sign)]
     if any(sign.kind is not Kind.SHUT_DOWN for sign in unplanned):
         origins = unplanned
     # Consider only failures within 10 s of the earliest one. A node loss always counts, since it is detected late.
@@ -208,7 +208,7 @@ def _cause(evidence: Evidence, episode: Sequence[Sign], history: _History, *, is
         former_primary=primary if primary in pods else "",
         is_over=is_whole and not any(sign.lasting for sign in episode) and kind is not Kind.DISK_FULL,
     )
-    runs = [own_runs.responsible(evidence, sign) for sign in main]
+    runs = [attribution.responsible(evidence, sign) for sign in main]
     if all(runs) and (run := runs[0]):
         return replace(cause, kind=Kind.OWN_RUN, effect=kind, detail=run[0], proof=(run[1], *cause.proof))
     return cause

@@ -9,7 +9,7 @@ from functools import partial
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
-from steps.clients.mysql.connection import Credentials
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.tls import SETTING
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.credentials import root_credentials
@@ -18,10 +18,10 @@ from steps.cluster.operator import names
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.references import references
 from steps.cluster.spec.source import lookup
-from steps.cluster.topology import server_addresses
+from steps.cluster.topology import query_view, server_addresses
 from steps.core.errors import Refused, StepError
-from steps.runbooks.incident_report import members, own_runs
-from steps.runbooks.incident_report.evidence import ContainerRun, Evidence, Gap, container_runs, event_time
+from steps.runbooks.incident_report import attribution
+from steps.runbooks.incident_report.evidence import ContainerRun, Evidence, Gap, MemberState, container_runs, event_time
 from steps.runbooks.incident_report.gather import SOURCE_SECONDS, Gatherer, Reading
 from steps.runbooks.incident_report.redact import secret_values
 
@@ -37,6 +37,27 @@ REJECTED_ADVICE = (
     f"{SETTING} is on, and the certificate of {{pods}} was rejected. The report's list of what was not collected "
     "has the reason. Check the Secrets that spec.tlsSecretName and spec.tlsCASecretName of {cluster} name."
 )
+
+SECONDS = 4.0
+LOG_ROWS, MESSAGE_LENGTH = 2000, 8192
+
+RECEIVED_SQL = (
+    "SELECT received_transaction_set FROM performance_schema.replication_connection_status"
+    " WHERE channel_name = 'group_replication_applier' LIMIT 1"
+)
+ERRORS_SQL = (
+    " UNION ALL ".join(
+        "SELECT channel_name, last_error_timestamp, last_error_number, last_error_message"
+        f" FROM performance_schema.{table} WHERE last_error_number <> 0"
+        for table in ("replication_connection_status", "replication_applier_status_by_worker")
+    )
+    + " LIMIT 20"
+)
+LOG_SQL = (
+    f"SELECT logged, thread_id, prio, error_code, subsystem, LEFT(data, {MESSAGE_LENGTH})"
+    f" FROM performance_schema.error_log WHERE logged >= %s ORDER BY logged DESC LIMIT {LOG_ROWS}"
+)
+IN_UTC = "SET time_zone = '+00:00', sql_select_limit = 100000"
 
 
 class Collector:
@@ -63,7 +84,7 @@ class Collector:
         reading_servers = start("Server pods", lambda: kube.servers(cluster))
         reading_routers = start("Router pods", lambda: kube.routers(cluster))
         reading_claims = start("Volume claims", lambda: kube.all("persistentvolumeclaims"))
-        reading_runs = start("Runs of Tiphys", lambda: own_runs.of_cluster(kube.all("workflows"), cluster))
+        reading_runs = start("Runs of Tiphys", lambda: attribution.of_cluster(kube.all("workflows"), cluster))
         reading_operator = start(
             "Log of the operator",
             partial(self._operator_log, gatherer.gaps),
@@ -109,9 +130,9 @@ class Collector:
                 gatherer.gaps.append(Gap(source, reason))
                 continue
             server = (pod, addresses[pod], self.credentials)
-            reading_members[pod] = start(source, partial(members.read_member, *server))
+            reading_members[pod] = start(source, partial(read_member, *server))
             reading_error_logs[pod] = start(
-                f"performance_schema.error_log of {pod}", partial(members.read_error_log, *server, since)
+                f"performance_schema.error_log of {pod}", partial(read_error_log, *server, since)
             )
         for reading in reading_secrets:
             self.secrets |= reading.result() or set()
@@ -208,3 +229,30 @@ def _tail(kube: Kube, run: ContainerRun, previous: bool, limits: tuple[int, int]
 def _distinct(gaps: Sequence[Gap]) -> list[Gap]:
     """Remove duplicates from the list of missing evidence, keeping the first entry for each source."""
     return list({gap.source: gap for gap in reversed(gaps)}.values())[::-1]
+
+
+def read_member(pod: str, address: str, credentials: Credentials) -> MemberState:
+    with session(address, SERVER_PORT, credentials, what=pod, timeout=SECONDS, read_timeout=SECONDS) as connection:
+        query(connection, IN_UTC)
+        view = query_view(connection)
+        executed = str(query(connection, "SELECT @@global.gtid_executed")[0][0])
+        received = "".join(str(row[0] or "") for row in query(connection, RECEIVED_SQL))
+        errors = [
+            f"{at} UTC, channel {channel}, error {number}: {message}"
+            for channel, at, number, message in query(connection, ERRORS_SQL)
+        ]
+    return MemberState(view, executed.replace("\n", ""), received.replace("\n", ""), errors)
+
+
+def read_error_log(pod: str, address: str, credentials: Credentials, since: datetime) -> str:
+    """Return the newest rows of ``performance_schema.error_log``, formatted like the log file.
+
+    This table is the only way to read the error log if the server logs to a file instead of the container's output.
+    """
+    with session(address, SERVER_PORT, credentials, what=pod, timeout=SECONDS, read_timeout=SECONDS) as connection:
+        query(connection, IN_UTC)
+        rows = query(connection, LOG_SQL, [since.astimezone(UTC).replace(tzinfo=None)])
+    return "".join(
+        f"{at:%Y-%m-%dT%H:%M:%S.%f}Z {thread or 0} [{level}] [{code}] [{subsystem}] {text}\n"
+        for at, thread, level, code, subsystem, text in reversed(rows)
+    )

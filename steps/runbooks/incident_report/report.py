@@ -12,6 +12,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.health.finding import CRITICAL, OK, SEVERITIES, WARNING, Finding
@@ -206,7 +207,7 @@ def write_archive(path: Path, evidence: Evidence, redactor: Redactor, reports: S
 
 
 def _snapshot(evidence: Evidence, redactor: Redactor, prefix: str) -> dict[str, str]:
-    objects = {
+    objects: dict[str, Sequence[Object]] = {
         "innodbcluster": [evidence.resource] if evidence.resource else [],
         "pods": [*evidence.servers, *evidence.routers],
         "claims": evidence.claims,

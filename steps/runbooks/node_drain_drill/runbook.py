@@ -20,11 +20,11 @@ RUNBOOK = Declaration(
 
 STEPS = {
     "drain-measure": (
-        "steps.runbooks.node_drain_drill.measure:drain_measure",
+        "steps.runbooks.node_drain_drill.step:drain_measure",
         "Drain a node and measure the effect on clients.",
     ),
     "drain-preflight": (
-        "steps.runbooks.node_drain_drill.preflight:drain_preflight",
+        "steps.runbooks.node_drain_drill.step:drain_preflight",
         "Check that a node may be drained.",
     ),
 }

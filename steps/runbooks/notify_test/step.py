@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
+from steps.cluster import client
 from steps.core.declare import option, parameter, step
 from steps.core.errors import BadParameters, StepError
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
@@ -25,10 +26,9 @@ class NotifyTestOutputs:
 @option("--workflow", required=True, type=OBJECT_NAME, help="Name of this run, which the message links to.")
 def notify_test(namespace: str, workflow: str) -> NotifyTestOutputs:
     """Send a test message to every destination, and request the heartbeat URL. Fail if any of these requests fails."""
-    from steps.cluster.client import connect
     from steps.runs.notify.settings import HEARTBEAT_KEY, URLS_KEY, read_settings
 
-    kube, now = connect(namespace), datetime.now(UTC)
+    kube, now = client.connect(namespace), datetime.now(UTC)
     settings = read_settings(kube)
     if not settings.destinations and not settings.heartbeat:
         problem = f"has no URL in its key {URLS_KEY}" if settings.created else "does not exist"

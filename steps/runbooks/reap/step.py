@@ -17,6 +17,8 @@ from steps.clients.kube.cordon import Cordon
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.workflows import OVER, phase_of
 from steps.clients.mysql.connection import Connection
+from steps.cluster import client
+from steps.cluster import ledger as ledger_table
 from steps.cluster.client import Kube
 from steps.cluster.group_mode import revert
 from steps.cluster.locks import cluster_lock, journal, multi_primary
@@ -68,9 +70,7 @@ def reap(namespace: str) -> ReapOutputs:
     if the requested run exists after all, and counts and logs the rest. In parallel, it sends any notifications that
     runs did not send themselves.
     """
-    from steps.cluster.client import connect
-
-    kube = connect(namespace)
+    kube = client.connect(namespace)
     with sweeping(kube) as share_runs:
         return _clean_up(kube, share_runs)
 
@@ -271,7 +271,6 @@ def clear_ledger(kube: Kube, cluster: Cluster, seconds: float) -> int:
     Raises:
         Unreachable: The API server does not respond.
     """
-    from steps.cluster import ledger as ledger_table
 
     def runs_with_rows(connection: Connection) -> list[str] | None:
         remove_leftovers(connection)

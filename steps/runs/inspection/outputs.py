@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import json
 import os
+from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, fields
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -17,13 +18,24 @@ from steps.core import polling
 from steps.core.declare import artifact, outputs_folder, parameter
 from steps.core.errors import FoundCritical, FoundWarning, StepError
 from steps.core.log import log
-from steps.runs.inspection import metrics, report
-from steps.runs.inspection.cluster_metrics import cluster_metrics
-from steps.runs.inspection.critical_findings import critical_findings
+from steps.runs.inspection import metrics, report, triggers
 from steps.runs.inspection.examine import CheckedCluster
+from steps.runs.inspection.metrics import LEVELS
+from steps.runs.inspection.report import Missing
 
 JSON, HTML, XML, PROMETHEUS = "report.json", "report.html", "report.xml", "metrics.prom"
 NEVER = "never"
+
+MAX_BYTES = 32_000
+"""Size limit of the output `critical-findings`. Argo stores each output three times in the Workflow object."""
+
+_TEXT_LIMITS = (400, 150, 50)
+
+NO_BACKUP, BACKUP_UNKNOWN = 0, -1
+"""Special values of `backup_timestamp`: the cluster has no usable backup, or its backups could not be read.
+
+A value must always be emitted, because Argo cannot remove a gauge and would keep exporting the previous value.
+"""
 
 
 @dataclass(frozen=True)
@@ -57,20 +69,20 @@ def log_findings(one: CheckedCluster) -> CheckedCluster:
 
 
 def log_finding(cluster: str, finding: Finding) -> None:
-    fields = {"cluster": cluster, **{key: value for key, value in asdict(finding).items() if value}}
+    values = {"cluster": cluster, **{key: value for key, value in asdict(finding).items() if value}}
     if finding.severity == CRITICAL:
-        log("check-failed", **fields)
+        log("check-failed", **values)
     elif finding.severity == WARNING:
-        log("check-warned", **fields)
+        log("check-warned", **values)
     else:
-        log("check-passed" if finding.severity == OK else "check-skipped", **fields)
+        log("check-passed" if finding.severity == OK else "check-skipped", **values)
 
 
 def write_reports(
     examined: Sequence[CheckedCluster],
     fail_on: str,
     as_json: bool,
-    missing: report.Missing = (),
+    missing: Missing = (),
     unchecked: Mapping[str, BackupStatus] | None = None,
     listed_at: int | None = None,
     started: float | None = None,
@@ -106,7 +118,7 @@ def write_reports(
     worst = health([finding for _, finding in problems])
     outputs = CheckClusterOutputs(
         health=worst,
-        health_level=metrics.LEVELS[worst],
+        health_level=LEVELS[worst],
         findings=len(problems),
         critical=sum(finding.severity == CRITICAL for _, finding in problems),
         warnings=sum(finding.severity == WARNING for _, finding in problems),
@@ -153,3 +165,108 @@ def _healthy_summary(examined: Sequence[CheckedCluster], unchecked: Sequence[str
     if unchecked:
         return f"not checked: {first(unchecked)}"
     return f"no problems found: {', '.join(cluster.name for cluster in examined)}" if examined else "no clusters"
+
+
+def critical_findings(problems: Sequence[tuple[str, Finding]]) -> str:
+    """Return the critical findings as a JSON list of at most `MAX_BYTES` bytes.
+
+    If the list is too long, the texts are shortened first. If that is not enough, findings are dropped, starting with
+    the clusters that have the most findings.
+
+    Args:
+        problems: Pairs of a cluster name and a finding of any severity.
+    """
+    counts, ranked = Counter[str](), []
+    for cluster, finding in problems:
+        if finding.severity == CRITICAL:
+            counts[cluster] += 1
+            ranked.append((counts[cluster], cluster, finding))
+    ranked.sort(key=lambda item: item[0])
+    for limit in _TEXT_LIMITS:
+        entries = [_entry(cluster, finding, limit) for _, cluster, finding in ranked]
+        if _size(entries) <= MAX_BYTES:
+            break
+    while _size(entries) > MAX_BYTES:
+        entries.pop()
+    return f"[{','.join(entries)}]"
+
+
+def _entry(cluster: str, finding: Finding, limit: int) -> str:
+    texts = {"seen": finding.seen, "means": finding.means, "run": finding.run}
+    shortened = {key: text if len(text) <= limit else f"{text[: limit - 3]}..." for key, text in texts.items()}
+    return json.dumps({"cluster": cluster, "check": finding.check, **shortened}, separators=(",", ":"))
+
+
+def _size(entries: Sequence[str]) -> int:
+    return sum(len(entry) + 1 for entry in entries) + 1
+
+
+@dataclass(frozen=True)
+class ClusterMetrics:
+    """The values of one cluster's gauges.
+
+    Attributes:
+        checked: 0 if the cluster exists but could not be checked. The health values are then not emitted.
+        backup_max_age: Age limit of the newest backup in seconds, or 0 if the cluster has no scheduled backups.
+        backup_timestamp: Start of the newest usable backup as a Unix timestamp, `NO_BACKUP` or `BACKUP_UNKNOWN`.
+        created: Creation time of the cluster as a Unix timestamp, or 0 if it does not exist.
+    """
+
+    cluster: str
+    checked: int = 1
+    health_level: int = 0
+    critical: int = 0
+    warnings: int = 0
+    unknown: int = 0
+    members_online: int = 0
+    backup_max_age: int = 0
+    backup_timestamp: int = BACKUP_UNKNOWN
+    created: int = 0
+
+
+KEYS = tuple(item.name.replace("_", "-") for item in fields(ClusterMetrics))
+"""The JSON keys of each cluster's entry in the output `cluster-metrics`."""
+
+
+def cluster_metrics(examined: Sequence[CheckedCluster], missing: Missing, unchecked: Mapping[str, BackupStatus]) -> str:
+    """Return a JSON list with one entry per cluster.
+
+    All values are strings, as Argo parameters are.
+
+    Args:
+        unchecked: The backup status of each cluster that could not be checked, by name.
+    """
+    entries = [
+        ClusterMetrics(
+            one.name,
+            health_level=LEVELS[one.health],
+            critical=len(one.of(CRITICAL)),
+            warnings=len(one.of(WARNING)),
+            unknown=len(one.of(UNKNOWN)),
+            members_online=one.inspection.facts.topology.online,
+            **_backup_values(one.inspection.protection),
+        )
+        for one in examined
+    ]
+    entries += [ClusterMetrics(name, checked=0, **_backup_values(status)) for name, status in unchecked.items()]
+    # Add an entry for each cluster that is declared but does not exist. Each has a critical finding in `missing`.
+    # Skip warnings in `missing`, which only mean that the ConfigMap tiphys-clusters is unreadable.
+    entries += [
+        ClusterMetrics(name, health_level=LEVELS[CRITICAL], critical=1)
+        for name, finding in missing
+        if finding.severity == CRITICAL and finding.check != triggers.CHECK
+    ]
+    rows = [dict(zip(KEYS, map(str, asdict(entry).values()), strict=True)) for entry in entries]
+    return json.dumps(rows, separators=(",", ":"))
+
+
+def _backup_values(status: BackupStatus) -> dict[str, int]:
+    if status.error or not status.backups:
+        newest = BACKUP_UNKNOWN
+    else:
+        newest = NO_BACKUP if status.newest is None else int((status.at - status.newest).timestamp())
+    return {
+        "backup_max_age": int(status.limit.total_seconds()) if status.backups else 0,
+        "backup_timestamp": newest,
+        "created": int((status.at - status.age).timestamp()),
+    }

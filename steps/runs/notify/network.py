@@ -14,7 +14,6 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-from steps.clients.mysql.connection import Connection
 from steps.core.log import log
 from steps.runs.notify.settings import CA_KEY, Network
 
@@ -36,7 +35,7 @@ def applied(network: Network) -> Iterator[None]:
         return settings
 
     def replace_method(method: Any) -> None:
-        session: Connection = requests.Session
+        session: Any = requests.Session
         session.merge_environment_settings = method
 
     with ExitStack() as stack:

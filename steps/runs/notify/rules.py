@@ -242,9 +242,9 @@ class Rules:
         name, title = condition.causes
         run = next((run for run in runs if run.name == name), None)
         state = "waiting for approval" if key.startswith("approval/") else "pending"
-        what = f"The run {name} {'was deleted' if run is None else f'is now in phase {run.phase}'}."
+        text = f"The run {name} {'was deleted' if run is None else f'is now in phase {run.phase}'}."
         fields = {"cluster": condition.cluster, "at": stamp(self.now)}
-        message = self.wording.message(run, key, RECOVERY, f"{title} is no longer {state}", what, **fields)
+        message = self.wording.message(run, key, RECOVERY, f"{title} is no longer {state}", text, **fields)
         # If the run failed, do not announce that it is no longer waiting, because the failure gets its own message.
         self.messages.append(replace(message, silent=run is not None and run.has_failed))
 

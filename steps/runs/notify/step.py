@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from datetime import UTC, datetime
 
+from steps.cluster import client
 from steps.core.declare import option, step
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
 from steps.runs.notify import delivery
@@ -24,11 +25,10 @@ def notify(namespace: str, workflow: str) -> None:
     The destinations come from the Secret tiphys-notify. Without that Secret, the step does nothing. The step never
     fails, because reap later sends any undelivered messages.
     """
-    from steps.cluster.client import connect
     from steps.runs.notify.settings import read_settings
 
     with contained():
-        kube = connect(namespace)
+        kube = client.connect(namespace)
         settings = read_settings(kube)
         if not settings.destinations:
             return

@@ -63,7 +63,7 @@ class Wording:
         """Build the message for a failed run. `history` is a text about earlier failures of the same kind."""
         shutdown, message = run.spec.get("shutdown"), str(run.status.get("message") or "")
         reasons = describe(run.failures, run.runbook)
-        why = reasons or message or "Argo gave no reason."
+        cause = reasons or message or "Argo gave no reason."
         code = run.failures[0].code if run.failures else None
         advice = _ADVICE.get(code or 0, "Read the logs of the run, remove the cause, and start the run again.")
         check = "Check the cluster"
@@ -72,32 +72,32 @@ class Wording:
         if run.failures and run.failures[0].step == "drill-approval" and code == 10 and not shutdown:
             outcome, advice = "was not approved", "If the run is still wanted, start it again and approve it."
         elif shutdown == "Terminate":
-            outcome, why = "was terminated", "A user or a tool terminated it, so Argo skipped its cleanup."
+            outcome, cause = "was terminated", "A user or a tool terminated it, so Argo skipped its cleanup."
             advice = f"reap undoes any changes that the run left behind. {check}"
         elif shutdown:
-            outcome, why, advice = "was stopped", "A user or a tool stopped it before it finished.", check
-        elif code is None and "deadline" in f"{why} {message}".lower():
+            outcome, cause, advice = "was stopped", "A user or a tool stopped it before it finished.", check
+        elif code is None and "deadline" in f"{cause} {message}".lower():
             outcome, advice = "exceeded its deadline", f"Read the logs to see where the run was waiting. {check}"
         elif not run.nodes and run.finished and not run.status.get("offloadNodeStatusVersion"):
             outcome, advice = "could not start", "Correct the run or the installation, and submit the run again."
         elif (verdict := run.outputs.get("verdict")) in ("FAIL", "INVALID", "ABORTED"):
             outcome = f"ended with the verdict {verdict}"
-            why = why if reasons else run.outputs.get("summary") or "The report gives the reason."
+            cause = cause if reasons else run.outputs.get("summary") or "The report gives the reason."
             advice = advice if reasons else _ADVICE[20]
         else:
             outcome = "failed"
-        what = f"The run {run.name} {outcome}. {history}"
-        return self.message(run, run.key("failed"), PROBLEM, f"{run.title} {outcome}", what, why=why, advice=advice)
+        text = f"The run {run.name} {outcome}. {history}"
+        return self.message(run, run.key("failed"), PROBLEM, f"{run.title} {outcome}", text, why=cause, advice=advice)
 
     def recovery(self, run: Run, count: int, since: str) -> Message:
         state = "succeeded" if run.phase == "Succeeded" else "is working"
-        what = f"The run {run.name} {state}, after {count} failed run{'s' * (count != 1)} since {since}."
-        return self.message(run, run.key("failed"), RECOVERY, f"{run.title} works again", what)
+        text = f"The run {run.name} {state}, after {count} failed run{'s' * (count != 1)} since {since}."
+        return self.message(run, run.key("failed"), RECOVERY, f"{run.title} works again", text)
 
     def success(self, run: Run) -> Message:
         results = [f"{name}: {run.outputs[name]}" for name in ("verdict", "backup", "summary") if run.outputs.get(name)]
-        what = f"The run {run.name} succeeded{' (' + ', '.join(results) + ')' if results else ''}."
-        return self.message(run, run.key("succeeded"), INFORMATION, f"{run.title} succeeded", what)
+        text = f"The run {run.name} succeeded{' (' + ', '.join(results) + ')' if results else ''}."
+        return self.message(run, run.key("succeeded"), INFORMATION, f"{run.title} succeeded", text)
 
     def findings(self, run: Run, cluster: str, findings: Sequence[Object], history: str = "") -> Message:
         share = 900 // len(findings[:5])
@@ -113,9 +113,9 @@ class Wording:
         return self.message(run, f"critical/{cluster}", PROBLEM, title, f"{seen}{more}. {history}", **fields)
 
     def findings_ended(self, run: Run, cluster: str, checks: Sequence[str]) -> Message:
-        what = f"The health check no longer reports these as critical: {', '.join(checks)}."
+        text = f"The health check no longer reports these as critical: {', '.join(checks)}."
         title = f"no more critical findings on {cluster}"
-        return self.message(run, f"critical/{cluster}", RECOVERY, title, what, cluster=cluster)
+        return self.message(run, f"critical/{cluster}", RECOVERY, title, text, cluster=cluster)
 
     def incident(self, run: Run) -> Message:
         level = PROBLEM if run.outputs.get("health") == "critical" else ATTENTION
@@ -126,8 +126,8 @@ class Wording:
             "why": f"The report was started by: {reason}" if reason else "",
             "advice": run.outputs.get("advice", ""),
         }
-        what = run.outputs.get("summary") or "An incident report was written."
-        return self.message(run, f"incident/{valid_name(run.cluster)}", level, title, what, **fields)
+        text = run.outputs.get("summary") or "An incident report was written."
+        return self.message(run, f"incident/{valid_name(run.cluster)}", level, title, text, **fields)
 
     def approval(self, run: Run, key: str, node: Object) -> Message:
         inputs = (node.get("inputs") or {}).get("parameters") or []
@@ -137,10 +137,10 @@ class Wording:
             for name, allowed in supplied_parameters(node).items()
         )
         advice = f"Answer in the Argo UI, or approve with: {self.command(f'resume {run.name}{answers}')}"
-        what = f"The run {run.name} is waiting for an answer. {question}"
-        why = "The run does not continue without approval, and keeps its locks while it waits."
+        text = f"The run {run.name} is waiting for an answer. {question}"
+        cause = "The run does not continue without approval, and keeps its locks while it waits."
         title, at = f"{run.title} is waiting for approval", str(node.get("startedAt") or self.now)
-        return self.message(run, key, ATTENTION, title, what, why=why, advice=advice, at=at)
+        return self.message(run, key, ATTENTION, title, text, why=cause, advice=advice, at=at)
 
     def stuck(self, run: Run, since: str, reason: str, *, for_lock: bool) -> Message:
         advice = (
@@ -148,6 +148,6 @@ class Wording:
             if for_lock
             else f"Check quotas, node capacity, the step image and Argo's controller: {self.command('doctor')}"
         )
-        what = f"The run {run.name} has been pending since {since}."
+        text = f"The run {run.name} has been pending since {since}."
         title = f"{run.title} is stuck in Pending"
-        return self.message(run, run.key("pending"), ATTENTION, title, what, why=reason, advice=advice)
+        return self.message(run, run.key("pending"), ATTENTION, title, text, why=reason, advice=advice)

@@ -9,6 +9,7 @@ from typing import TypeVar
 from steps.clients.kube.errors import Unreachable
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import Connection
+from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.cluster_lock import ClusterLock
@@ -22,6 +23,8 @@ from steps.core.log import log
 from steps.core.runbook import lock_owner
 from steps.drills import options
 from steps.drills.faults.drain.permissions import CordonNotRemoved
+from steps.drills.faults.rollback import revert_fault
+from steps.drills.workload.verification import clear_unless_diverged
 from steps.runs.rollback import custom
 
 T = TypeVar("T")
@@ -36,9 +39,7 @@ PRIMARY_TIMEOUT = 60.0
 @options.keep_ledger
 def drill_undo(namespace: str, cluster: str, workflow: str, keep_ledger: bool) -> None:
     """Roll back this workflow's changes and release its cluster lock. Another workflow's lock is left in place."""
-    from steps.cluster.client import connect
-
-    kube = connect(namespace)
+    kube = client.connect(namespace)
     resource = kube.find_cluster(cluster)
     lock = None if resource is None else cluster_lock.read_annotation(resource)
     if lock is not None and lock.workflow != workflow:
@@ -89,8 +90,6 @@ def _revert_changes(kube: Kube, name: str, lock: ClusterLock) -> None:
     if custom.MARK in lock.previous_state:
         custom.roll_back(kube, name, lock)
     elif runbook is None:
-        from steps.drills.faults.rollback import revert_fault
-
         revert_fault(kube, name, lock)  # A program may have added its own fault to the registry.
     elif runbook.rollback:
         resolve_name(runbook.rollback)(kube, name, lock)
@@ -111,7 +110,6 @@ def clear_ledger(kube: Kube, cluster: Cluster, runs: Collection[str], *, seconds
         Unreachable: The API server does not respond.
     """
     from steps.cluster.credentials import root_credentials
-    from steps.drills.workload.verification import clear_unless_diverged
 
     def clear(primary: Connection) -> list[str]:
         remove_leftovers(primary)

@@ -140,14 +140,14 @@ def _decide(pod: Object, policy: Policy) -> Decision:
     namespace, labels = str(meta.get("namespace", "")), meta.get("labels") or {}
     grace, cluster = spec.get("terminationGracePeriodSeconds"), labels.get(CLUSTER_LABEL)
 
-    def decision(action: Action, why: str = "") -> Decision:
+    def decision(action: Action, reason: str = "") -> Decision:
         seconds = DEFAULT_GRACE_SECONDS if grace is None else int(grace)
         return Decision(
             namespace=namespace,
             pod=str(meta["name"]),
             uid=str(meta.get("uid", "")),
             action=action,
-            why=why,
+            why=reason,
             seconds=seconds,
             cluster=f"{namespace}/{cluster}" if cluster and labels.get("component") == "mysqld" else "",
         )
