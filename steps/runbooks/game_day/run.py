@@ -32,6 +32,7 @@ from steps.core import polling
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
+from steps.core.termination import stop_on_sigterm
 from steps.drills import stop_drills
 from steps.drills.guards import is_switched_off, kill_switch_message, read_kill_switch
 from steps.drills.stop_drills import stopping
@@ -89,8 +90,6 @@ def game_day_run(
 
     The step succeeds even if drills fail or the game day is stopped. The report shows the outcome.
     """
-    from steps.core.termination import stop_on_sigterm
-
     stop_reason = stop_on_sigterm()
     entries = plan.read(drills, allow_outage=allow_outage)
     with closing(Bucket.from_environment(connections=2)) as bucket:

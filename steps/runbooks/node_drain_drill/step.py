@@ -18,6 +18,7 @@ from steps.core.termination import stop_on_sigterm
 from steps.drills import options
 from steps.drills.faults.drain.fault import DrainNode
 from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
+from steps.drills.faults.drain.plan import plan
 from steps.drills.faults.drain.spread import separate_members
 from steps.drills.guards import read_facts, require_safe
 from steps.drills.measurement import MeasureOutputs, save_outputs
@@ -190,8 +191,6 @@ def drain_preflight(
     dry_run: bool,
 ) -> DrainPreflightOutputs:
     """Check that a node may be drained, and list the pods to evict. A dry run ends after this step."""
-    from steps.drills.faults.drain.plan import plan
-
     evicts_data = drain_options.may_evict("delete-emptydir-data", delete_emptydir_data, "empty-dir", empty_dir)
     evicts_unmanaged = drain_options.may_evict("force", force, "unmanaged", unmanaged)
     kube = client.connect(namespace)

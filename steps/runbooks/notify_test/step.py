@@ -13,6 +13,7 @@ from steps.runs.notify import delivery, senders, state
 from steps.runs.notify.message import INFORMATION
 from steps.runs.notify.network import applied
 from steps.runs.notify.run import Run
+from steps.runs.notify.settings import HEARTBEAT_KEY, URLS_KEY, read_settings
 from steps.runs.notify.wording import Wording
 
 
@@ -26,8 +27,6 @@ class NotifyTestOutputs:
 @option("--workflow", required=True, type=OBJECT_NAME, help="Name of this run, which the message links to.")
 def notify_test(namespace: str, workflow: str) -> NotifyTestOutputs:
     """Send a test message to every destination, and request the heartbeat URL. Fail if any of these requests fails."""
-    from steps.runs.notify.settings import HEARTBEAT_KEY, URLS_KEY, read_settings
-
     kube, now = client.connect(namespace), datetime.now(UTC)
     settings = read_settings(kube)
     if not settings.destinations and not settings.heartbeat:

@@ -10,6 +10,7 @@ from steps.core.declare import option, step
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
 from steps.runs.notify import delivery
 from steps.runs.notify.run import Run
+from steps.runs.notify.settings import read_settings
 from steps.runs.notify.sweep import contained
 
 STATUS_VARIABLE = "TIPHYS_WORKFLOW_STATUS"
@@ -25,8 +26,6 @@ def notify(namespace: str, workflow: str) -> None:
     The destinations come from the Secret tiphys-notify. Without that Secret, the step does nothing. The step never
     fails, because reap later sends any undelivered messages.
     """
-    from steps.runs.notify.settings import read_settings
-
     with contained():
         kube = client.connect(namespace)
         settings = read_settings(kube)

@@ -11,10 +11,12 @@ from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import Connection
 from steps.cluster import client
 from steps.cluster.client import Kube
+from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.locks.journal import Entry
 from steps.cluster.options import workflow as workflow_option
+from steps.cluster.primary import primary_session
 from steps.cluster.resource import Cluster
 from steps.cluster.work_tables import remove_leftovers
 from steps.core.declare import step, target_options
@@ -109,7 +111,6 @@ def clear_ledger(kube: Kube, cluster: Cluster, runs: Collection[str], *, seconds
     Raises:
         Unreachable: The API server does not respond.
     """
-    from steps.cluster.credentials import root_credentials
 
     def clear(primary: Connection) -> list[str]:
         remove_leftovers(primary)
@@ -130,9 +131,6 @@ def on_primary(kube: Kube, cluster: Cluster, action: Callable[[Connection], T], 
     Raises:
         Unreachable: The API server does not respond.
     """
-    from steps.cluster.credentials import root_credentials
-    from steps.cluster.primary import primary_session
-
     name = cluster.name
 
     def attempt() -> T:
