@@ -8,12 +8,10 @@ result.
 
 from __future__ import annotations
 
-import sys
 import threading
 from collections import Counter
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
-from dataclasses import asdict, dataclass
+from collections.abc import Sequence
+from dataclasses import asdict
 
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, SERVER_PORT, require_verified_router, session
 from steps.cluster import ledger as ledger_table
@@ -42,7 +40,7 @@ from steps.drills.target import (
 from steps.drills.workload import http_clients
 from steps.drills.workload.app_endpoint import AppEndpoint
 from steps.drills.workload.attempts import STEADY_LIMIT_SECONDS, Attempt, Outcome, steady_since, unsteady
-from steps.drills.workload.clock import Clock, Heartbeat
+from steps.drills.workload.clock import Clock, Heartbeat, short_switch_interval
 from steps.drills.workload.http_summary import as_attempts
 from steps.drills.workload.write_clients import Endpoint, WorkloadClients
 
@@ -54,14 +52,6 @@ WRITES_SECONDS = 0.25
 
 APPLICATION_SECONDS = 30.0
 """Extra time for the application to recover once the group has recovered. A longer outage is reported as ongoing."""
-
-
-@dataclass
-class _Live:
-    """The group snapshots computed so far, and the number of member samples already processed."""
-
-    snapshots: list[GroupSnapshot]
-    sample_count: int = 0
 
 
 class Drill:
@@ -88,12 +78,10 @@ class Drill:
         self._facts, self._context, self._fault, self._parameters = facts, context, fault, parameters
         self._stop_reason, self._by_hand = stop_reason, by_hand
         self._clock = Clock()
-        self._app_endpoint, self._http_clients = (
-            app_endpoint,
-            http_clients.HttpClients(app_endpoint, self._clock) if app_endpoint else None,
-        )
+        self._app_endpoint = app_endpoint
+        self._http_clients = http_clients.HttpClients(app_endpoint, self._clock) if app_endpoint else None
         self._aggregator = GroupViewAggregator(facts.cluster, facts.topology.expected)
-        self._live = _Live([])
+        self._snapshots: list[GroupSnapshot] = []  # One for each member sample that has been processed.
         self._abort_limits = AbortLimits.of(parameters, outage=fault.outage)
 
     def measure(self) -> Measurement:
@@ -137,7 +125,7 @@ class Drill:
         )
         self._heartbeat = Heartbeat(self._clock)
         self._switch = KillSwitch(context.kube)
-        with _short_switch_interval():
+        with short_switch_interval():
             self._heartbeat.start()
             self._switch.start()
             try:
@@ -217,7 +205,7 @@ class Drill:
 
     def _require_same_primary(self) -> None:
         """Refuse if the primary changed after the target was chosen, because the fault would hit the wrong member."""
-        target, primary = self._measurement.target, self._live.snapshots[-1].topology.primary
+        target, primary = self._measurement.target, self._snapshots[-1].topology.primary
         if primary is None or primary.id != target.old_primary:
             new_name = primary.pod or primary.id if primary is not None else "none"
             raise Refused(
@@ -242,16 +230,15 @@ class Drill:
             raise Refused(http_clients.refusal(self._app_endpoint, self._http_clients.died or problem))
 
     def _group_is_whole(self) -> bool:
-        return bool(self._live.snapshots) and self._live.snapshots[-1].topology.is_whole
+        return bool(self._snapshots) and self._snapshots[-1].topology.is_whole
 
     def _read_samples(self) -> None:
         """Process the member samples that have arrived since the last call."""
         samples = self._sampler.samples
-        for sample in samples[self._live.sample_count :]:
+        for sample in samples[len(self._snapshots) :]:
             snapshot = self._aggregator.add(sample)
-            self._live.snapshots.append(snapshot)
+            self._snapshots.append(snapshot)
             self._abort_limits.update_group(snapshot)
-            self._live.sample_count += 1
 
     def _inject_and_watch(self) -> None:
         measurement, fault, injection = self._measurement, self._fault, self._injection
@@ -289,11 +276,7 @@ class Drill:
             ):
                 return self._end("recovered", "the group was fully ONLINE and writes succeeded")
             if recovered_at is None and now >= timeout_at:
-                summary = (
-                    self._live.snapshots[-1].topology.summary()
-                    if self._live.snapshots
-                    else ("no member sample was received")
-                )
+                summary = self._snapshots[-1].topology.summary() if self._snapshots else "no member sample was received"
                 return self._end(
                     "timeout", f"the group did not recover within {self._recovery_seconds(target):.0f} s: {summary}"
                 )
@@ -319,12 +302,12 @@ class Drill:
         sampler, m = self._sampler, self._measurement
         evidence_at = m.injected_until or 0.0
         return Evidence(
-            injected_at, sampler.pods.samples, sampler.samples, self._live.snapshots, m.injector_evidence, evidence_at
+            injected_at, sampler.pods.samples, sampler.samples, self._snapshots, m.injector_evidence, evidence_at
         )
 
     def _writes_flow(self, proof: Proof) -> bool:
         """Return whether the current primary has acknowledged a write since the fault took effect."""
-        primary = self._live.snapshots[-1].topology.primary
+        primary = self._snapshots[-1].topology.primary
         return primary is not None and any(
             attempt.outcome is Outcome.ACKNOWLEDGED and attempt.server == primary.id and attempt.start > proof.at
             for attempts in self._ledger.attempts("write")
@@ -352,22 +335,5 @@ class Drill:
             measurement.gaps.append(f"{failures} attempts to read the pods from the API server failed")
         if measurement.injection_error:
             measurement.gaps.append(f"the injection reported an error: {measurement.injection_error}")
-        log(
-            "writes-measured",
-            **{outcome.value: number for outcome, number in _count(self._ledger.attempts("write")).items()},
-        )
-
-
-@contextmanager
-def _short_switch_interval() -> Iterator[None]:
-    """Shorten Python's thread switch interval. At the default 5 ms, the clients and samplers delay each other."""
-    previous = sys.getswitchinterval()
-    sys.setswitchinterval(0.001)
-    try:
-        yield
-    finally:
-        sys.setswitchinterval(previous)
-
-
-def _count(clients: Sequence[Sequence[Attempt]]) -> Counter[Outcome]:
-    return Counter(attempt.outcome for attempts in clients for attempt in attempts)
+        outcomes = Counter(attempt.outcome.value for attempts in self._ledger.attempts("write") for attempt in attempts)
+        log("writes-measured", **outcomes)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound, Unreachable
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import has_not_started, is_over
 from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import GAME_DAY_LABEL
@@ -51,13 +52,11 @@ def stop_all(kube: Kube, game_day: str, limit_seconds: float) -> list[str]:
     """Stop a game day's drills, wait for them to finish, and return the names of those that did not finish in time."""
     for child in drill_workflows(kube, game_day):
         if not is_over(child) and not stopping(child):
-            stop(kube, str(child["metadata"]["name"]))
+            stop(kube, name_of(child))
     logged: list[str] = []
     for _ in poll(limit_seconds, interval=PAUSE_SECONDS):
         try:
-            running = [
-                str(child["metadata"]["name"]) for child in drill_workflows(kube, game_day) if not is_over(child)
-            ]
+            running = [name_of(child) for child in drill_workflows(kube, game_day) if not is_over(child)]
         except Unreachable as error:
             running = [f"(unknown: {error})"]
         if running != logged:
@@ -83,7 +82,7 @@ def orphans(workflows: Sequence[Object]) -> list[str]:
     """
     live_uids = {str(workflow["metadata"].get("uid")) for workflow in workflows if not is_over(workflow)}
     return [
-        str(workflow["metadata"]["name"])
+        name_of(workflow)
         for workflow in workflows
         if (owner := (workflow["metadata"].get("annotations") or {}).get(OWNER_UID))
         and owner not in live_uids

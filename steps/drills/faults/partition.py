@@ -15,6 +15,7 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, Forbidden, NotFound
 from steps.clients.kube.owner import owner_of
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.scheduling import selector_matches
 from steps.clients.mysql.connection import SERVER_PORT
 from steps.cluster.client import Kube
@@ -187,7 +188,7 @@ def policy(context: FaultContext, pod: str) -> Object:
 def policies_that_allow(kube: Kube, labels: Mapping[str, str]) -> list[str]:
     """Return the names of the policies that allow any ingress or egress for a pod with these labels."""
     return [
-        str(item["metadata"]["name"])
+        name_of(item)
         for item in kube.all("networkpolicies")
         if (item["spec"].get("ingress") or item["spec"].get("egress"))
         and selector_matches(item["spec"].get("podSelector") or {}, labels)
@@ -198,7 +199,7 @@ def policies_of_run(kube: Kube, run: str) -> list[str]:
     if not run:
         return []
     items = kube.all("networkpolicies", f"{DRILL_LABEL}={run}")
-    return [str(item["metadata"]["name"]) for item in items if item["metadata"]["labels"].get(DRILL_LABEL) == run]
+    return [name_of(item) for item in items if item["metadata"]["labels"].get(DRILL_LABEL) == run]
 
 
 def remove(kube: Kube, run: str) -> list[str]:

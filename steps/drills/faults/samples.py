@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.pods import is_ready, is_terminating
+from steps.clients.kube.pods import is_ready, is_terminating, name_of
 from steps.cluster.topology import Topology, View, majority_topology
 
 STALE_SECONDS = 1.0
@@ -74,7 +74,7 @@ def pod_sample(at: float, pod: Object, container: str = SERVER_CONTAINER) -> Pod
     last_termination: Object = next((termination for termination in terminations if termination), {})
     return PodSample(
         at,
-        str(pod["metadata"]["name"]),
+        name_of(pod),
         str(pod["metadata"].get("uid", "")),
         is_ready(pod),
         int(container_status.get("restartCount") or 0),

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
@@ -72,3 +75,14 @@ class Heartbeat(threading.Thread):
         """Stop the thread and wait for it to exit."""
         self._stopped.set()
         self.join()
+
+
+@contextmanager
+def short_switch_interval() -> Iterator[None]:
+    """Shorten Python's thread switch interval. At the default 5 ms, the clients and samplers delay each other."""
+    previous = sys.getswitchinterval()
+    sys.setswitchinterval(0.001)
+    try:
+        yield
+    finally:
+        sys.setswitchinterval(previous)

@@ -17,10 +17,9 @@ members disagree about them. An application can be monitored at the same time
 
 from __future__ import annotations
 
-import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from types import TracebackType
 
@@ -33,7 +32,7 @@ from steps.core.log import log
 from steps.core.polling import poll
 from steps.drills.workload.app_endpoint import AppEndpoint, find_app_endpoint
 from steps.drills.workload.attempts import STEADY_LIMIT_SECONDS, Outcome, steady_since, unsteady
-from steps.drills.workload.clock import Clock, Heartbeat
+from steps.drills.workload.clock import Clock, Heartbeat, short_switch_interval
 from steps.drills.workload.downtime import Downtime, downtime
 from steps.drills.workload.http_clients import HttpClients
 from steps.drills.workload.http_summary import HttpAvailability, summarize
@@ -171,6 +170,7 @@ class WorkloadMeasurement:
         self._heartbeat = Heartbeat(self._clock)
         self._actions: list[tuple[str, float]] = []
         self._steady_from = 0.0
+        self._settings = ExitStack()
         self._running = self._ledger_cleared = False
         endpoint = Endpoint(kube.service_address(cluster), ROUTER_RW_PORT, credentials)
         require_verified_router(endpoint.host, credentials)
@@ -184,9 +184,7 @@ class WorkloadMeasurement:
             Temporary: The cluster has no primary.
         """
         self._on_primary(prepare=True)
-        # Shorten Python's thread switch interval. At the default 5 ms, the client threads delay each other.
-        self._switch_interval = sys.getswitchinterval()
-        sys.setswitchinterval(0.001)
+        self._settings.enter_context(short_switch_interval())
         self._heartbeat.start()
         self._ledger.start()
         if self._http_clients is not None:
@@ -308,7 +306,7 @@ class WorkloadMeasurement:
         if self._http_clients is not None:
             self._http_clients.stop()
         self._heartbeat.stop()
-        sys.setswitchinterval(self._switch_interval)
+        self._settings.close()
         return records
 
     def _stop(self) -> None:

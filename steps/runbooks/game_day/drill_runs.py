@@ -8,6 +8,7 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import is_over, phase_of
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.cluster.client import Kube
@@ -42,7 +43,7 @@ def manifest(state: State, uid: str, number: int, entry: Entry, parent: Object |
 
 def start(kube: Kube, workflow: Object) -> Object:
     """Create a drill's Workflow, or return the one from an earlier attempt. Raise Refused if the name is taken."""
-    name = str(workflow["metadata"]["name"])
+    name = name_of(workflow)
     try:
         created = kube.create("workflows", workflow)
         log("drill-started", run=name)
@@ -67,7 +68,7 @@ def set_owner(kube: Kube, parent: Object, child: Object) -> None:
     owner = {key: parent[key] for key in ("apiVersion", "kind")} | {"name": metadata["name"], "uid": metadata["uid"]}
     if not child["metadata"].get("ownerReferences"):
         with suppress(NotFound):
-            kube.patch("workflows", str(child["metadata"]["name"]), {"metadata": {"ownerReferences": [owner]}})
+            kube.patch("workflows", name_of(child), {"metadata": {"ownerReferences": [owner]}})
 
 
 def report_of(bucket: Bucket, child: DrillRun) -> dict[str, Any] | None:

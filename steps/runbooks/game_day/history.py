@@ -21,7 +21,7 @@ SCHEMA = 1
 PREFIX = "history/"
 MAX_AGE_DAYS = 730
 """Maximum age of the history records to read. Older records are ignored but not deleted."""
-MOST = 40
+MAX_RECORDS = 40
 """Maximum number of recent runs to read from the history for each fault."""
 BASELINE_RUNS = 5
 """Number of earlier runs that a new run is compared with."""
@@ -133,7 +133,7 @@ def read(bucket: Bucket, namespace: str, cluster: str, fault: str, now: datetime
     """Return a fault's most recent records, oldest first, skipping unreadable ones. `now` must be timezone-aware."""
     prefix = folder(namespace, cluster, fault)
     since = f"{prefix}{now.astimezone(UTC) - timedelta(days=MAX_AGE_DAYS):%Y%m%d}"
-    keys = sorted(key for key in bucket.keys(prefix, after=since) if key.endswith(".json"))[-MOST:]
+    keys = sorted(key for key in bucket.keys(prefix, after=since) if key.endswith(".json"))[-MAX_RECORDS:]
     records = [record for key in keys if (record := _read(bucket, key)) is not None]
     return sorted(records, key=lambda record: sortable_time(record.at))
 

@@ -15,7 +15,7 @@ from steps.core.report.page import Tile
 from steps.core.report.svg import Drawing, Scale, number, ticks
 from steps.core.report.verdict import MARKS, Outcome, count, seconds
 from steps.drills.report.page import NARROW, WIDE
-from steps.runbooks.game_day.history import BASELINE_RUNS, MIN_RUNS, MOST, Record
+from steps.runbooks.game_day.history import BASELINE_RUNS, MAX_RECORDS, MIN_RUNS, Record
 from steps.runbooks.game_day.result import NOT_RUN, Drill, Result, Trend
 
 FOLDER = "drills"
@@ -142,7 +142,7 @@ def trend_view(trend: Trend) -> TrendView:
 
 def chart(trend: Trend, width: float) -> str:
     """Return an SVG chart, `width` units wide, with a point for each run and a line at the median of earlier runs."""
-    records = list(trend.records)[-MOST:]
+    records = list(trend.records)[-MAX_RECORDS:]
     drawing = Drawing(width, f"Write downtime history of {trend.label}")
     left, right, top, bottom = 46.0, width - 14, 16.0, 16.0 + HEIGHT
     values = [float(record.downtime or 0) for record in records]

@@ -17,8 +17,8 @@ from steps.core.report.verdict import ERRORS, Outcome
 from steps.drills.report.step import LateReportOutputs, read_verdict
 from steps.runbooks.game_day import drill_runs, history, junit, options, page, state
 from steps.runbooks.game_day.result import GameDayOptions, Result, evaluate, records_of, to_json
+from steps.runbooks.game_day.run import finalize
 from steps.runbooks.game_day.state import State
-from steps.runbooks.game_day.stop import finalize
 
 
 @dataclass(frozen=True)

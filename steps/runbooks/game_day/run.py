@@ -1,7 +1,8 @@
-"""The `game-day-run` step, which runs each drill as its own Workflow and waits for a steady state before each.
+"""The steps that run and stop a game day.
 
-The step stores its state in the bucket and gives the drills deterministic names. It can therefore resume after its pod
-is lost, or is evicted by one of its own drills.
+`game-day-run` runs each drill as its own Workflow and waits for a steady state before each. It stores its state in the
+bucket and gives the drills deterministic names. It can therefore resume after its pod is lost, or is evicted by one of
+its own drills. The exit handler `game-day-stop` is safe to run at any time.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ import click
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, Unreachable
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import (
     FAILED,
     artifact_key,
@@ -32,12 +34,13 @@ from steps.core import polling
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
+from steps.core.parameters import NAMESPACE_NAME
 from steps.core.termination import stop_on_sigterm
 from steps.drills import stop_drills
 from steps.drills.guards import is_switched_off, kill_switch_message, read_kill_switch
 from steps.drills.stop_drills import stopping
 from steps.runbooks.game_day import drill_runs, options, plan, state
-from steps.runbooks.game_day.drill_runs import report_of
+from steps.runbooks.game_day.drill_runs import report_of, set_owner
 from steps.runbooks.game_day.state import DrillRun, State, now
 from steps.runbooks.game_day.steady_state import ClusterStatus, check_steady_state, wait_until_steady
 
@@ -48,6 +51,8 @@ SWITCH_GRACE_SECONDS = 20.0
 """Time allowed for a drill to react to the kill switch on its own before the game day stops the drill."""
 STOP_SECONDS = 300.0
 """Time allowed for a drill to roll back its changes after a stop request."""
+
+STOP_ALL_SECONDS = 300.0
 
 
 @dataclass(frozen=True)
@@ -187,9 +192,7 @@ class GameDay:
         child = state.children.get(number)
         if child is None:
             workflow = drill_runs.start(self._kube, drill_runs.manifest(state, uid, number, entry, parent))
-            child = state.children[number] = DrillRun(
-                str(workflow["metadata"]["name"]), str(workflow["metadata"]["uid"])
-            )
+            child = state.children[number] = DrillRun(name_of(workflow), str(workflow["metadata"]["uid"]))
             self._save()
         self._follow(number, child)
         ended_workflow = self._kube.find("workflows", child.run)
@@ -248,7 +251,7 @@ class GameDay:
         """Approve a waiting drill if the game day was approved, and return whether an approval was sent."""
         if not self._rules.approved or not suspended_nodes(child):
             return False
-        name = str(child["metadata"]["name"])
+        name = name_of(child)
         try:
             self._kube.patch("workflows", name, resume_patch(child, {"approve": "YES"}))
         except Conflict:
@@ -305,3 +308,43 @@ def _activity(workflow: Object) -> str:
         return ", ".join(steps)
     message = str((workflow.get("status") or {}).get("message") or "")
     return message or (phase_of(workflow) or "Pending").lower()
+
+
+@dataclass(frozen=True)
+class GameDayStopOutputs:
+    left: str = parameter("Names of the drills that did not stop in time. Empty if all stopped.")
+
+
+@step("game-day-stop")
+@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the game day.")
+@options.workflow
+def game_day_stop(namespace: str, workflow: str) -> GameDayStopOutputs:
+    """Stop a game day's running drills, and wait until each has rolled back its changes."""
+    running = stop_drills.stop_all(client.connect(namespace), workflow, STOP_ALL_SECONDS)
+    if running:
+        raise Temporary(
+            f"These drills were still running {STOP_ALL_SECONDS:.0f} s after the stop request: {', '.join(running)}. "
+            "Check their logs. The reap workflow rolls back any changes that they leave behind.",
+            outputs=GameDayStopOutputs(" ".join(running)),
+        )
+    return GameDayStopOutputs("")
+
+
+def finalize(kube: Kube, state: State) -> None:
+    """Record each drill's outcome and mark the game day as stopped. Call this if `game-day-run` was killed."""
+    parent = kube.find("workflows", state.game_day)
+    for child in state.children.values():
+        workflow = kube.find("workflows", child.run)
+        if workflow is None:
+            child.phase = child.phase or "Gone"
+            continue
+        child.phase = phase_of(workflow)
+        child.message = child.message or str((workflow.get("status") or {}).get("message") or "")
+        child.report = child.report or artifact_key(workflow, "report-json")
+        child.page = child.page or artifact_key(workflow, "report-html")
+        if parent:
+            set_owner(kube, parent, workflow)
+    if not state.ended_at:
+        state.stopped = state.stopped or "the game day was stopped"
+        state.ended_at = now()
+        log("game-day-finalized", drills=len(state.children), of=len(state.entries))

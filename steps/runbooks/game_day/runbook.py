@@ -32,5 +32,5 @@ STEPS = {
         "Compute a game day's verdict and write its report.",
     ),
     "game-day-run": ("steps.runbooks.game_day.run:game_day_run", "Run several drills in sequence."),
-    "game-day-stop": ("steps.runbooks.game_day.stop:game_day_stop", "Stop a game day's running drills."),
+    "game-day-stop": ("steps.runbooks.game_day.run:game_day_stop", "Stop a game day's running drills."),
 }

@@ -24,7 +24,7 @@ EPISODE_SECONDS = 120
 Even within this time, a failure starts a new incident if the servers that failed earlier have already rejoined the
 group.
 """
-MOST_PROOF = 8
+MAX_PROOF = 8
 
 _EFFECTS = (Kind.EXPELLED, Kind.QUORUM_LOST, Kind.UNKNOWN)
 """Kinds of failure that are usually only symptoms, because they occur whenever the group loses a member.
@@ -202,7 +202,7 @@ def _cause(evidence: Evidence, episode: Sequence[Sign], history: _History, *, is
         kind=kind,
         pods=pods,
         at=main[0].at,
-        proof=tuple(proof.values())[:MOST_PROOF],
+        proof=tuple(proof.values())[:MAX_PROOF],
         detail=next((sign.detail for sign in main if sign.detail), ""),
         also=tuple(sorted(others.items())),
         former_primary=primary if primary in pods else "",
@@ -234,7 +234,7 @@ def _lifecycle(evidence: Evidence) -> Cause | None:
         f"Event of {lookup(event, 'involvedObject', 'name')}: {event.get('reason')}: {event.get('message')}"
         for event in sorted(problems, key=lambda event: str(event_time(event)))[-3:]
     ]
-    return Cause(Kind.NEVER_STARTED, proof=(*proof, *_states(evidence, evidence.expected_pods))[:MOST_PROOF])
+    return Cause(Kind.NEVER_STARTED, proof=(*proof, *_states(evidence, evidence.expected_pods))[:MAX_PROOF])
 
 
 def _states(evidence: Evidence, names: Sequence[str]) -> tuple[str, ...]:

@@ -25,7 +25,7 @@ from steps.runbooks.incident_report.evidence import SERVER, Evidence, Gap, conta
 from steps.runbooks.incident_report.redact import Redactor
 from steps.runbooks.incident_report.signs import Kind
 
-MOST_ROWS, MOST_DUMP_LINES = 400, 80
+MAX_ROWS, MOST_DUMP_LINES = 400, 80
 LEAD = timedelta(seconds=10)
 """The report's timeline starts this long before the incident. Earlier rows are collapsed."""
 MARKS = {OK: "✓", WARNING: "!", CRITICAL: "✕", "unknown": "?"}
@@ -174,10 +174,10 @@ def render(report: dict[str, Any]) -> str:
         "program": version("tiphys"),
         "r": report,
         # If there are too many rows, keep the first and the last ones and omit the middle.
-        "during": during if len(during) <= MOST_ROWS else during[: MOST_ROWS // 2] + during[-MOST_ROWS // 2 :],
-        "omitted": max(0, len(during) - MOST_ROWS),
-        "before": [row for row in notable if row["before_incident"]][-MOST_ROWS:],
-        "routine": [row for row in report["timeline"] if row["tone"] == timeline.ROUTINE][-MOST_ROWS:],
+        "during": during if len(during) <= MAX_ROWS else during[: MAX_ROWS // 2] + during[-MAX_ROWS // 2 :],
+        "omitted": max(0, len(during) - MAX_ROWS),
+        "before": [row for row in notable if row["before_incident"]][-MAX_ROWS:],
+        "routine": [row for row in report["timeline"] if row["tone"] == timeline.ROUTINE][-MAX_ROWS:],
         "dump_lines": MOST_DUMP_LINES,
         "marks": MARKS,
         "sharing": SHARING,

@@ -15,6 +15,7 @@ from steps.clients.kube import cordon
 from steps.clients.kube.api import Object
 from steps.clients.kube.cordon import Cordon
 from steps.clients.kube.errors import Forbidden, NotFound
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import OVER, phase_of
 from steps.clients.mysql.connection import Connection
 from steps.cluster import client
@@ -88,7 +89,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
     letters = [dead_letters.read(item) for item in kube.all("configmaps", dead_letters.LABEL)]
     runs = kube.all("workflows")
     share_runs(runs)
-    phases = {str(workflow["metadata"]["name"]): phase_of(workflow) for workflow in runs}
+    phases = {name_of(workflow): phase_of(workflow) for workflow in runs}
     locks = {item.name: lock for item in clusters if (lock := cluster_lock.read_annotation(item)) is not None}
     all_locks = [*locks.values(), *(entry.lock for entry in entries), *(lock for _, lock in cordons), *policies]
     now = datetime.now(UTC)
@@ -251,9 +252,7 @@ def wait_for_pods(kube: Kube, workflows: Collection[str]) -> None:
         return
     for _ in polling.poll(PODS_TIMEOUT, interval=0.5):
         pods = kube.all("pods", WORKFLOW_LABEL, "status.phase=Running")
-        running = sorted(
-            str(pod["metadata"]["name"]) for pod in pods if pod["metadata"]["labels"][WORKFLOW_LABEL] in workflows
-        )
+        running = sorted(name_of(pod) for pod in pods if pod["metadata"]["labels"][WORKFLOW_LABEL] in workflows)
         if not running:
             return
     log("pods-still-running", pods=running, seconds=PODS_TIMEOUT, what="rolling back anyway")

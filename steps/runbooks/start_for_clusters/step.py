@@ -19,6 +19,7 @@ from itertools import product
 import click
 
 from steps.backups.catalog.listing import FAIL, PASS, Backup, Catalog, read_catalog
+from steps.clients.kube.pods import name_of
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.client import Kube
@@ -94,7 +95,7 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
     for cluster, build in product(clusters, (new_workflow, weekly_workflow)):
         try:
             if wanted := build(manifest, cluster, day):
-                names.append(str(wanted["metadata"]["name"]))
+                names.append(name_of(wanted))
                 created += create_run(kube, wanted)
         except StepError as error:
             all_temporary = all_temporary and isinstance(error, Temporary)

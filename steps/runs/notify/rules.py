@@ -14,8 +14,9 @@ from datetime import datetime, timedelta
 
 from steps.clients.kube.workflows import OVER, nodes_of, suspended_nodes
 from steps.core.errors import FoundCritical
+from steps.runs.manifest import TRIGGER_LABEL
 from steps.runs.notify.message import RECOVERY, Message
-from steps.runs.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, TEST_TEMPLATE, TRIGGER_LABEL, Run, valid_name
+from steps.runs.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, TEST_TEMPLATE, Run, valid_name
 from steps.runs.notify.settings import Settings
 from steps.runs.notify.state import Condition, State, stamp
 from steps.runs.notify.wording import Wording

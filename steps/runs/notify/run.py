@@ -11,11 +11,12 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY, Failure, failures_of
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import FAILED, is_over, nodes_of, outputs_of, phase_of
 from steps.core.parameters.spelling import normalize
+from steps.runs.manifest import TRIGGER_LABEL
 
 TEST_TEMPLATE, INCIDENT_TEMPLATE = "notify-test", "incident-report"
-TRIGGER_LABEL = "tiphys.dev/trigger"
 INCIDENT_TRIGGERS = ("alertmanager", "watch", "check")
 """Values of the trigger label on incident reports that were started automatically."""
 
@@ -41,7 +42,7 @@ class Run:
 
     @property
     def name(self) -> str:
-        return str(self.workflow["metadata"]["name"])
+        return name_of(self.workflow)
 
     @property
     def labels(self) -> dict[str, str]:

@@ -17,10 +17,11 @@ from steps.clients.kube.failures import NOTIFY
 from steps.cluster.client import Kube
 from steps.core.errors import StepError
 from steps.core.log import log
+from steps.runs.manifest import TRIGGER_LABEL
 from steps.runs.notify import delivery, senders
 from steps.runs.notify import state as stored
 from steps.runs.notify.network import applied
-from steps.runs.notify.run import TRIGGER_LABEL, Run, valid_name
+from steps.runs.notify.run import Run, valid_name
 from steps.runs.notify.settings import Settings, read_settings
 
 LIST_SECONDS = 20.0

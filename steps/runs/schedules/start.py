@@ -157,7 +157,7 @@ def create_run(kube: Kube, run: Object) -> int:
     Raises:
         ScheduleProblem: The run for this day exists and has failed, or an unrelated run has its name.
     """
-    name = str(run["metadata"]["name"])
+    name = name_of(run)
     try:
         kube.create("workflows", run)
     except Conflict:
