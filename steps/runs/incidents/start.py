@@ -20,10 +20,10 @@ from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.cluster.client import Kube
 from steps.cluster.resource import Cluster
+from steps.core import timestamps
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.runbook import priority_of
-from steps.core.timestamps import EPOCH, parse_time
 from steps.runs.manifest import run_manifest
 
 REPORT = "incident-report"
@@ -51,8 +51,8 @@ class Incident:
     """
 
     run: str = ""
-    started: datetime = EPOCH
-    latest: datetime = EPOCH
+    started: datetime = timestamps.EPOCH
+    latest: datetime = timestamps.EPOCH
 
     @classmethod
     def parse(cls, text: str | None) -> Incident:
@@ -171,7 +171,7 @@ def parse_event_time(text: str) -> datetime | None:
     The year check rejects unset times, which Go programs such as Alertmanager write as a date in year 1.
     """
     try:
-        time = parse_time(text)
+        time = timestamps.parse_time(text)
     except OverflowError:  # A date in year 1 with an offset may not exist in UTC.
         return None
     return time if time and time.year > 1970 else None
