@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
+from steps.cluster import client
 from steps.core.declare import artifact, input_file, outputs_folder, parameter, step, target_options
+from steps.core.errors import BadParameters
 from steps.drills import options
 from steps.drills.measurement import FILE as MEASUREMENT
-
-if TYPE_CHECKING:
-    from steps.drills.measurement import Measurement
+from steps.drills.measurement import Measurement, load
+from steps.drills.workload import verification
 
 FILE = "verification.json"
 
@@ -28,10 +28,6 @@ class VerifyOutputs:
 @input_file("--measurement", MEASUREMENT, "Measurement file written by drill-measure.")
 def drill_verify(namespace: str, cluster: str, keep_ledger: bool, measurement: Path) -> VerifyOutputs:
     """Wait for the members to catch up, then check that each has every acknowledged write."""
-    from steps.core.errors import BadParameters
-    from steps.drills.measurement import load
-    from steps.drills.workload import verification
-
     measured = load(measurement)
     if measured.cluster != cluster:
         raise BadParameters(f"{measurement} was measured on cluster {measured.cluster!r}, not on {cluster!r}")
@@ -41,9 +37,8 @@ def drill_verify(namespace: str, cluster: str, keep_ledger: bool, measurement: P
 
 def write_verification(measured: Measurement, folder: Path, *, keep_ledger: bool) -> Path:
     """Verify a drill's writes on every member, save the result in `folder`, and return the file's path."""
-    from steps.cluster.client import connect
     from steps.drills.workload.verification import save, verify
 
     path = folder / FILE
-    save(verify(connect(measured.namespace), measured, keep_ledger=keep_ledger), path)
+    save(verify(client.connect(measured.namespace), measured, keep_ledger=keep_ledger), path)
     return path

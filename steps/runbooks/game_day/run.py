@@ -1,7 +1,8 @@
-"""The `game-day-run` step, which runs each drill as its own Workflow and waits for a steady state before each.
+"""The steps that run and stop a game day.
 
-The step stores its state in the bucket and gives the drills deterministic names. It can therefore resume after its pod
-is lost, or is evicted by one of its own drills.
+`game-day-run` runs each drill as its own Workflow and waits for a steady state before each. It stores its state in the
+bucket and gives the drills deterministic names. It can therefore resume after its pod is lost, or is evicted by one of
+its own drills. The exit handler `game-day-stop` is safe to run at any time.
 """
 
 from __future__ import annotations
@@ -9,24 +10,39 @@ from __future__ import annotations
 import math
 import os
 from collections.abc import Callable
+from contextlib import closing
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 import click
 
-from steps.clients.kube.workflows import FAILED
+from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Conflict, Unreachable
+from steps.clients.kube.pods import name_of
+from steps.clients.kube.workflows import (
+    FAILED,
+    artifact_key,
+    is_over,
+    phase_of,
+    resume_patch,
+    running_steps,
+    suspended_nodes,
+)
+from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.core import polling
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
-from steps.runbooks.game_day import options
+from steps.core.parameters import NAMESPACE_NAME
+from steps.core.termination import stop_on_sigterm
+from steps.drills import stop_drills
+from steps.drills.guards import is_switched_off, kill_switch_message, read_kill_switch
+from steps.drills.stop_drills import stopping
+from steps.runbooks.game_day import drill_runs, options, plan, state
+from steps.runbooks.game_day.drill_runs import report_of, set_owner
+from steps.runbooks.game_day.state import DrillRun, State, now
 from steps.runbooks.game_day.steady_state import ClusterStatus, check_steady_state, wait_until_steady
-
-if TYPE_CHECKING:
-    from steps.clients.kube.api import Object
-    from steps.clients.s3.bucket import Bucket
-    from steps.cluster.client import Kube
-    from steps.runbooks.game_day.state import DrillRun, State
 
 PAUSE_SECONDS = 1.0
 STATUS_INTERVAL = 15.0
@@ -35,6 +51,8 @@ SWITCH_GRACE_SECONDS = 20.0
 """Time allowed for a drill to react to the kill switch on its own before the game day stops the drill."""
 STOP_SECONDS = 300.0
 """Time allowed for a drill to roll back its changes after a stop request."""
+
+STOP_ALL_SECONDS = 300.0
 
 
 @dataclass(frozen=True)
@@ -77,26 +95,18 @@ def game_day_run(
 
     The step succeeds even if drills fail or the game day is stopped. The report shows the outcome.
     """
-    from steps.clients.s3.bucket import Bucket
-    from steps.cluster.client import connect
-    from steps.core.termination import stop_on_sigterm
-    from steps.runbooks.game_day import plan, state
-
     stop_reason = stop_on_sigterm()
     entries = plan.read(drills, allow_outage=allow_outage)
-    bucket = Bucket.from_environment(connections=2)
-    try:
+    with closing(Bucket.from_environment(connections=2)) as bucket:
         stored = state.load(bucket, workflow)
-        kube = connect(namespace)
+        kube = client.connect(namespace)
         day_state = stored or state.State(workflow, namespace, cluster, state.now(), entries)
         if stored is None:
-            day_state.cluster_uid = str(kube.cluster(cluster)["metadata"]["uid"])
+            day_state.cluster_uid = kube.cluster(cluster).uid
         rules = Rules(on_failure, steady_limit_seconds, 60.0 * drill_limit_minutes, approved)
         day = GameDay(kube, bucket, day_state, rules, stop_reason)
         day.run()
         return GameDayRunOutputs(len(day_state.children), day_state.stopped)
-    finally:
-        bucket.close()
 
 
 class GameDay:
@@ -127,8 +137,6 @@ class GameDay:
         Raises:
             Temporary: This process must exit, but the game day was not stopped. A restarted step resumes it.
         """
-        from steps.runbooks.game_day.state import now
-
         state = self.state
         for number, entry in enumerate(state.entries, 1):
             if state.stopped or not self._wait_until_steady(number - 1):
@@ -154,8 +162,6 @@ class GameDay:
         log("game-day-ended", drills=len(state.children), of=len(state.entries), stopped=state.stopped)
 
     def _save(self) -> None:
-        from steps.runbooks.game_day import state
-
         state.save(self._bucket, self.state)
 
     def _wait_until_steady(self, after: int) -> bool:
@@ -180,18 +186,13 @@ class GameDay:
 
     def _run_drill(self, number: int) -> DrillRun:
         """Start a drill unless its Workflow already exists, and wait for the drill to finish."""
-        from steps.runbooks.game_day import drill_runs
-        from steps.runbooks.game_day.state import DrillRun
-
         state, entry = self.state, self.state.entries[number - 1]
         parent = self._parent()
         uid = str(parent["metadata"]["uid"]) if parent else state.game_day
         child = state.children.get(number)
         if child is None:
             workflow = drill_runs.start(self._kube, drill_runs.manifest(state, uid, number, entry, parent))
-            child = state.children[number] = DrillRun(
-                str(workflow["metadata"]["name"]), str(workflow["metadata"]["uid"])
-            )
+            child = state.children[number] = DrillRun(name_of(workflow), str(workflow["metadata"]["uid"]))
             self._save()
         self._follow(number, child)
         ended_workflow = self._kube.find("workflows", child.run)
@@ -202,10 +203,6 @@ class GameDay:
         return child
 
     def _follow(self, number: int, child: DrillRun) -> None:
-        from steps.clients.kube.errors import Unreachable
-        from steps.clients.kube.workflows import artifact_key, is_over, phase_of
-        from steps.drills import stop_drills
-
         logged_at = 0.0
         stop_by: float | None = None
         logged_activity = ""
@@ -252,12 +249,9 @@ class GameDay:
 
     def _approve(self, child: Object) -> bool:
         """Approve a waiting drill if the game day was approved, and return whether an approval was sent."""
-        from steps.clients.kube.errors import Conflict
-        from steps.clients.kube.workflows import resume_patch, suspended_nodes
-
         if not self._rules.approved or not suspended_nodes(child):
             return False
-        name = str(child["metadata"]["name"])
+        name = name_of(child)
         try:
             self._kube.patch("workflows", name, resume_patch(child, {"approve": "YES"}))
         except Conflict:
@@ -267,15 +261,11 @@ class GameDay:
         return True
 
     def _verdict(self, child: DrillRun) -> str:
-        from steps.runbooks.game_day.collect import report_of
-
         report = report_of(self._bucket, child)
         return str(report["verdict"]) if report else "none"
 
     def _ended_reason(self) -> str:
         """Return a reason if the game day's Workflow was stopped or deleted, even if SIGTERM has not arrived yet."""
-        from steps.drills.stop_drills import stopping
-
         parent = self._parent()
         if parent is None:
             # If this step runs under Argo and its Workflow object is missing, the game day was deleted.
@@ -293,9 +283,6 @@ class GameDay:
         Raises:
             Temporary: This process must exit, but the game day was not stopped.
         """
-        from steps.drills.guards import is_switched_off, kill_switch_message, read_kill_switch
-        from steps.drills.stop_drills import stopping
-
         if reason := self._stop_reason():
             parent = self._parent()
             if parent is None or stopping(parent) or parent["metadata"].get("deletionTimestamp"):
@@ -315,11 +302,49 @@ class GameDay:
 
 def _activity(workflow: Object) -> str:
     """Describe what a drill's Workflow is currently doing, for the log."""
-    from steps.clients.kube.workflows import phase_of, running_steps, suspended_nodes
-
     if suspended_nodes(workflow):
         return f"waiting for approval: tiphys resume {workflow['metadata']['name']} -p approve=YES|NO"
     if steps := running_steps(workflow):
         return ", ".join(steps)
     message = str((workflow.get("status") or {}).get("message") or "")
     return message or (phase_of(workflow) or "Pending").lower()
+
+
+@dataclass(frozen=True)
+class GameDayStopOutputs:
+    left: str = parameter("Names of the drills that did not stop in time. Empty if all stopped.")
+
+
+@step("game-day-stop")
+@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the game day.")
+@options.workflow
+def game_day_stop(namespace: str, workflow: str) -> GameDayStopOutputs:
+    """Stop a game day's running drills, and wait until each has rolled back its changes."""
+    running = stop_drills.stop_all(client.connect(namespace), workflow, STOP_ALL_SECONDS)
+    if running:
+        raise Temporary(
+            f"These drills were still running {STOP_ALL_SECONDS:.0f} s after the stop request: {', '.join(running)}. "
+            "Check their logs. The reap workflow rolls back any changes that they leave behind.",
+            outputs=GameDayStopOutputs(" ".join(running)),
+        )
+    return GameDayStopOutputs("")
+
+
+def finalize(kube: Kube, state: State) -> None:
+    """Record each drill's outcome and mark the game day as stopped. Call this if `game-day-run` was killed."""
+    parent = kube.find("workflows", state.game_day)
+    for child in state.children.values():
+        workflow = kube.find("workflows", child.run)
+        if workflow is None:
+            child.phase = child.phase or "Gone"
+            continue
+        child.phase = phase_of(workflow)
+        child.message = child.message or str((workflow.get("status") or {}).get("message") or "")
+        child.report = child.report or artifact_key(workflow, "report-json")
+        child.page = child.page or artifact_key(workflow, "report-html")
+        if parent:
+            set_owner(kube, parent, workflow)
+    if not state.ended_at:
+        state.stopped = state.stopped or "the game day was stopped"
+        state.ended_at = now()
+        log("game-day-finalized", drills=len(state.children), of=len(state.entries))

@@ -9,10 +9,11 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from steps.clients.kube.pods import is_terminating, name_of, why_not_ready
+from steps.cluster.operator.names import MEMBERSHIP_ANNOTATION
 from steps.cluster.spec.source import lookup
 from steps.cluster.waiting import is_being_created, is_rejected
 from steps.core.timestamps import parse_time
-from steps.runbooks.incident_report import error_log, log_signs, own_runs, pod_signs
+from steps.runbooks.incident_report import attribution, error_log, log_signs, pod_signs
 from steps.runbooks.incident_report.error_log import Line
 from steps.runbooks.incident_report.evidence import Evidence, event_time
 from steps.runbooks.incident_report.signs import Kind, Sign, within
@@ -23,7 +24,7 @@ EPISODE_SECONDS = 120
 Even within this time, a failure starts a new incident if the servers that failed earlier have already rejoined the
 group.
 """
-MOST_PROOF = 8
+MAX_PROOF = 8
 
 _EFFECTS = (Kind.EXPELLED, Kind.QUORUM_LOST, Kind.UNKNOWN)
 """Kinds of failure that are usually only symptoms, because they occur whenever the group loses a member.
@@ -72,7 +73,7 @@ class _History:
         self._created = {name_of(pod): parse_time(pod["metadata"].get("creationTimestamp")) for pod in evidence.servers}
         for pod in evidence.servers:
             with suppress(TypeError, ValueError, KeyError):
-                info = json.loads(lookup(pod, "metadata", "annotations", "mysql.oracle.com/membership-info"))
+                info = json.loads(lookup(pod, "metadata", "annotations", MEMBERSHIP_ANNOTATION))
                 if info["status"] == "ONLINE" and (at := parse_time(info["lastTransitionTime"])):
                     self._online.append((name_of(pod), at))
 
@@ -171,7 +172,7 @@ def _main_signs(evidence: Evidence, episode: Sequence[Sign]) -> list[Sign]:
         origins = [sign for sign in origins if sign.kind not in _REACTIONS or within(sign.at, episode[0].at, 0, 10)]
     # Prefer failures that were not caused by a Tiphys run.
     # Clean shutdowns alone are not evidence of an unplanned failure, because planned restarts cause them too.
-    unplanned = [sign for sign in origins if not own_runs.responsible(evidence, sign)]
+    unplanned = [sign for sign in origins if not attribution.responsible(evidence, sign)]
     if any(sign.kind is not Kind.SHUT_DOWN for sign in unplanned):
         origins = unplanned
     # Consider only failures within 10 s of the earliest one. A node loss always counts, since it is detected late.
@@ -201,13 +202,13 @@ def _cause(evidence: Evidence, episode: Sequence[Sign], history: _History, *, is
         kind=kind,
         pods=pods,
         at=main[0].at,
-        proof=tuple(proof.values())[:MOST_PROOF],
+        proof=tuple(proof.values())[:MAX_PROOF],
         detail=next((sign.detail for sign in main if sign.detail), ""),
         also=tuple(sorted(others.items())),
         former_primary=primary if primary in pods else "",
         is_over=is_whole and not any(sign.lasting for sign in episode) and kind is not Kind.DISK_FULL,
     )
-    runs = [own_runs.responsible(evidence, sign) for sign in main]
+    runs = [attribution.responsible(evidence, sign) for sign in main]
     if all(runs) and (run := runs[0]):
         return replace(cause, kind=Kind.OWN_RUN, effect=kind, detail=run[0], proof=(run[1], *cause.proof))
     return cause
@@ -233,7 +234,7 @@ def _lifecycle(evidence: Evidence) -> Cause | None:
         f"Event of {lookup(event, 'involvedObject', 'name')}: {event.get('reason')}: {event.get('message')}"
         for event in sorted(problems, key=lambda event: str(event_time(event)))[-3:]
     ]
-    return Cause(Kind.NEVER_STARTED, proof=(*proof, *_states(evidence, evidence.expected_pods))[:MOST_PROOF])
+    return Cause(Kind.NEVER_STARTED, proof=(*proof, *_states(evidence, evidence.expected_pods))[:MAX_PROOF])
 
 
 def _states(evidence: Evidence, names: Sequence[str]) -> tuple[str, ...]:
