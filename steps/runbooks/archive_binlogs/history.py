@@ -16,13 +16,13 @@ from steps.backups.binlogs.commits import latest_commit
 from steps.backups.binlogs.lineage import compare_backup, snapshot_deadline
 from steps.backups.binlogs.members import MemberLog
 from steps.backups.catalog.listing import Backup, finished_backups, parse_time
-from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket, ObjectExists
+from steps.cluster.resource import Cluster
 from steps.core.log import log
 
 
-def history_of(cluster: Object, group: str, administrator: str) -> History:
+def history_of(cluster: Cluster, group: str, administrator: str) -> History:
     """Return the first binlog history of an InnoDBCluster. Its ID changes if the cluster or its group is recreated."""
     metadata = cluster["metadata"]
     created = parse_time(metadata["creationTimestamp"])

@@ -13,7 +13,6 @@ import click
 from steps.backups.binlogs.lineage import HistoryForked
 from steps.backups.binlogs.members import MemberLog, read_logs
 from steps.backups.encryption import Keyring
-from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.s3.bucket import Bucket
@@ -22,6 +21,7 @@ from steps.cluster.client import Kube
 from steps.cluster.cluster_set import read_cluster_set
 from steps.cluster.credentials import root_credentials
 from steps.cluster.policy.declared import may_be_on
+from steps.cluster.resource import Cluster
 from steps.cluster.restores.state import read_restores
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.cluster.topology import server_addresses
@@ -88,25 +88,25 @@ def archive_binlogs(namespace: str, cluster: str, max_lag_seconds: int) -> Archi
 class _ClusterWatch:
     """Tracks the cluster's state in Kubernetes, and keeps the last known state while the API is unavailable."""
 
-    def __init__(self, kube: Kube, resource: Object, terminated: Callable[[], str]) -> None:
+    def __init__(self, kube: Kube, resource: Cluster, terminated: Callable[[], str]) -> None:
         self._kube, self.resource, self._terminated = kube, resource, terminated
         self._addresses: dict[str, str] = {}
         self._reason = ""
         self.is_created = False
 
     def addresses(self) -> dict[str, str]:
-        name, uid = self.resource["metadata"]["name"], self.resource["metadata"]["uid"]
+        name, uid = self.resource.name, self.resource.uid
         with suppress(Temporary):
             addresses = server_addresses(self._kube.servers(name))
-            current = self._kube.find("innodbclusters", name)
-            if current is None or current["metadata"]["uid"] != uid:
+            current = self._kube.find_cluster(name)
+            if current is None or current.uid != uid:
                 self._reason = f"{name} was deleted"
             elif not may_be_on(self._kube, current, BINLOGS_LABEL):
                 self._reason = f"{name} has opted out"
             else:
-                self.is_created = bool((current.get("status") or {}).get("createTime"))
+                self.is_created = current.is_initialized
                 # Include pods that are being replaced, because they may have transactions that other members purged.
-                expected = (f"{name}-{number}" for number in range(current["spec"].get("instances", 1)))
+                expected = (f"{name}-{number}" for number in range(current.server_count))
                 self._addresses = dict.fromkeys(expected, "") | addresses
         return self._addresses
 
@@ -123,7 +123,7 @@ def _archive(kube: Kube, bucket: Bucket, watch: _ClusterWatch, keyring: Keyring 
     if watch.reason_to_end():
         return 0
     administrator = root_credentials(kube, watch.resource)
-    account = account_for(administrator, watch.resource["metadata"]["uid"])
+    account = account_for(administrator, watch.resource.uid)
     try:
         logs = [server for server in read_logs(addresses, administrator) if server.online]
     except StepError as error:
@@ -135,7 +135,7 @@ def _archive(kube: Kube, bucket: Bucket, watch: _ClusterWatch, keyring: Keyring 
         raise Temporary("no member is ONLINE; run check-cluster")
     member = max(logs, key=lambda server: server.primary)
     with session(member.address, SERVER_PORT, administrator, what=member.pod) as connection:
-        read_cluster_set(connection).require_writable(watch.resource["metadata"]["name"])
+        read_cluster_set(connection).require_writable(watch.resource.name)
         if not _can_log_in(member, account):
             create_account(connection, account)
         restores = [restore.backup for restore in read_restores(connection) if restore.gtids != "not-new"]

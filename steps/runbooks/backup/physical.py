@@ -148,7 +148,7 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
 
 
 @contextmanager
-def _dial(credentials: Credentials, options: PhysicalOptions) -> Iterator[Any]:
+def _dial(credentials: Credentials, options: PhysicalOptions) -> Iterator[Connection]:
     with session(options.address, SERVER_PORT, credentials, what=options.pod, timeout=30) as connection:
         query(connection, f"SET SESSION {NO_CLIENT_LIMITS}, net_write_timeout = 60")
         yield connection
@@ -171,7 +171,7 @@ def _record(writer: BackupWriter, credentials: Credentials, options: PhysicalOpt
             limiter.acquire(size)
 
     @contextmanager
-    def dial_helper() -> Iterator[Any]:
+    def dial_helper() -> Iterator[Connection]:
         with _dial(credentials, options) as connection:
             donor_session.mark_helper(connection)
             yield connection

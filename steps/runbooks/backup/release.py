@@ -34,7 +34,7 @@ def release_donor(namespace: str, cluster: str) -> ReleaseDonorOutputs:
     Running backups and clones between members are not affected.
     """
     kube = client.connect(namespace)
-    if (resource := kube.find("innodbclusters", cluster)) is None:
+    if (resource := kube.find_cluster(cluster)) is None:
         return ReleaseDonorOutputs(0)
     credentials, ended = root_credentials(kube, resource), 0
     for pod, address in server_addresses(kube.servers(cluster)).items():

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from steps.clients.kube.api import Object
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.cluster.waiting import ClusterRejected
 from steps.core.errors import StepError
 from steps.core.polling import poll
@@ -18,13 +18,11 @@ EVENT_SECONDS = 5.0
 """Time to wait for the operator's rejection event after an InnoDBCluster's status has become INVALID."""
 
 
-def rejection_error(kube: Kube, resource: Object) -> ClusterRejected:
+def rejection_error(kube: Kube, resource: Cluster) -> ClusterRejected:
     """Return the error for an InnoDBCluster whose status is INVALID, with the operator's reason and the next step."""
-    name = str(resource["metadata"]["name"])
+    name = resource.name
     target = f"{name} -n {kube.namespace}"
-    why = _rejection_reason(kube, str(resource["metadata"]["uid"])) or (
-        f"run kubectl describe innodbcluster {target} to see the reason"
-    )
+    why = _rejection_reason(kube, resource.uid) or (f"run kubectl describe innodbcluster {target} to see the reason")
     # The cluster must be deleted, because the operator ignores spec changes until a cluster has first become ready.
     return ClusterRejected(
         f"The operator rejected InnoDBCluster {name} and will not create its servers: {why}. Delete it with kubectl "

@@ -11,7 +11,7 @@ from steps.backups.loading.stored_request import mark_new_cluster
 from steps.clients.kube.errors import Conflict
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials
 from steps.cluster import client, tls
-from steps.cluster.client import Kube
+from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.cluster_set import cluster_set_of
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.accounts import revoke_foreign_access
@@ -158,7 +158,7 @@ def deploy_cluster(
             "many servers as the earlier cluster had."
         )
         log("warning-given", message=f"PVC {', '.join(unused)} {hint}")
-    existing = kube.find("innodbclusters", cluster)
+    existing = kube.find_cluster(cluster)
     change = create_or_update(kube, cluster, request)
     git_change = gitops.announce(existing, compare(existing, request).patch.get("spec", {})) if existing else ""
     resource = kube.cluster(cluster)
@@ -211,7 +211,7 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
         Refused: The request would remove a server or a Router, or needs a different runbook.
         Temporary: The cluster is being deleted.
     """
-    existing = kube.find("innodbclusters", cluster)
+    existing = kube.find_cluster(cluster)
     if existing is None:
         # Validate before creating anything, so that a refused request does not leave a Secret behind.
         resource = new_cluster(cluster, request)
@@ -223,12 +223,12 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
             kube.create("secrets", root_secret(cluster, new_password()))
             log("secret-created", secret=secret_name(cluster))
         try:
-            kube.create("innodbclusters", resource)
+            kube.create(CLUSTERS, resource)
         except Conflict:
             return create_or_update(kube, cluster, request)  # Another client has just created the cluster.
         log("cluster-created", cluster=cluster, servers=request.servers, routers=request.routers)
         return "created"
-    if existing["metadata"].get("deletionTimestamp"):
+    if existing.is_being_deleted:
         raise Temporary(
             f"InnoDBCluster {cluster} is being deleted. Wait for the deletion to finish, then deploy it again."
         )
@@ -239,14 +239,12 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
         raise Refused(". ".join(difference.refusals) + ". Nothing was changed.")
     for note in difference.notes:
         log("difference-ignored", cluster=cluster, what=note)
-    creator = (existing["metadata"].get("annotations") or {}).get(CREATED_BY_ANNOTATION)
+    creator = (existing.annotations).get(CREATED_BY_ANNOTATION)
     is_new = bool(creator) and creator == os.environ.get("TIPHYS_WORKFLOW")
     if not difference.patch:
         log("cluster-unchanged", cluster=cluster)
         return "created" if is_new else "unchanged"
-    kube.patch(
-        "innodbclusters", cluster, difference.patch, resource_version=existing["metadata"].get("resourceVersion")
-    )
+    kube.patch_cluster(cluster, difference.patch, resource_version=existing["metadata"].get("resourceVersion"))
     log("cluster-changed", cluster=cluster, patch=difference.patch)
     return "created" if is_new else "changed"
 

@@ -11,6 +11,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, sess
 from steps.cluster import client
 from steps.cluster.cluster_set import require_writable
 from steps.cluster.credentials import root_credentials
+from steps.cluster.operator import names
 from steps.cluster.replication_wait import wait_until_applied
 from steps.cluster.topology import Topology, read_topology
 from steps.core.declare import option, parameter, step, target_options
@@ -29,7 +30,7 @@ from steps.runbooks.load_sample_data.load import (
 )
 
 SCHEMA_NAME = Text("a schema's name", "A-Za-z0-9_", 64, first="A-Za-z", form="names")
-SYSTEM_SCHEMAS = ("mysql", "sys", "information_schema", "performance_schema", "mysql_innodb_cluster_metadata", "tiphys")
+SYSTEM_SCHEMAS = (*names.SYSTEM_SCHEMAS, "tiphys")
 
 
 @dataclass(frozen=True)

@@ -12,7 +12,6 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Any
 
 import click
 
@@ -24,12 +23,12 @@ from steps.backups.catalog.listing import (
     VERIFICATIONS,
     Backup,
     Catalog,
-    parse_time,
     read_catalog,
 )
 from steps.backups.dumps.layout import FOLDER
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_objects, list_uploads
+from steps.cluster.resource import Cluster
 from steps.core.declare import artifact, option, outputs_folder, parameter, step, target_options
 from steps.core.errors import BadParameters
 from steps.core.log import log
@@ -140,7 +139,7 @@ def prune_backups(
 
     owners = _parse_owners(adopt)
     kube = client.connect(namespace)
-    resource = kube.find("innodbclusters", cluster)
+    resource = kube.find_cluster(cluster)
     declared = with_declared(kube, resource or {"metadata": {"name": cluster}}, strict=True)
     rules = read_rules(declared if resource or _annotation_of(declared) else None, asked)
     bucket = Bucket.from_environment(connections=32)
@@ -154,7 +153,7 @@ def prune_backups(
             check_known(plan, catalog, cluster, namespace)
         log_plan(plan, dry_run)
         kept_after_all = [] if dry_run else apply(bucket, plan)
-        created = parse_time(resource["metadata"]["creationTimestamp"]) if resource else None
+        created = resource.created_at if resource else None
         gone = [*plan.removed, *(leftover.name for leftover in plan.leftovers)] if dry_run else []
         binlogs = prune_binlogs(
             bucket, namespace, cluster, created=created, dry_run=dry_run, gone=gone, ownership=ownership
@@ -164,7 +163,7 @@ def prune_backups(
     return _outputs(plan, kept_after_all, binlogs, dry_run)
 
 
-def read_rules(cluster: dict[str, Any] | None, asked: dict[str, int | None]) -> RetentionRules:
+def read_rules(cluster: Cluster | None, asked: dict[str, int | None]) -> RetentionRules:
     """Return the retention rules. Parameters override the cluster's annotation, which overrides the defaults.
 
     Raises:
@@ -174,8 +173,8 @@ def read_rules(cluster: dict[str, Any] | None, asked: dict[str, int | None]) -> 
     return RuleSource(None if cluster is None else _annotation_of(cluster), overrides).rules()
 
 
-def _annotation_of(cluster: dict[str, Any]) -> str:
-    return str(((cluster.get("metadata") or {}).get("annotations") or {}).get(ANNOTATION) or "").strip()
+def _annotation_of(cluster: Cluster) -> str:
+    return (cluster.annotations.get(ANNOTATION) or "").strip()
 
 
 def _parse_owners(text: str | None) -> set[str]:

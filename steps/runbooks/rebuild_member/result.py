@@ -16,6 +16,7 @@ from steps.cluster.client import Kube
 from steps.cluster.config import partial_revokes
 from steps.cluster.divergence import ADVICE, MemberComparison, compare_members
 from steps.cluster.operator.old_volumes import claim_of
+from steps.cluster.operator.registered import INSTANCES_SQL
 from steps.cluster.topology import Member, Topology
 from steps.cluster.waiting import ClusterSnapshot, wait_until
 from steps.core.errors import StepError, Temporary, VerdictFail
@@ -30,8 +31,6 @@ COMPARE_SECONDS = 60.0
 
 A cloned server starts with an empty binary log, so at first there may be nothing to compare.
 """
-
-_INSTANCES_SQL = "SELECT mysql_server_uuid, instance_name, address FROM mysql_innodb_cluster_metadata.instances"
 
 
 def stale_rows(rows: Iterable[Sequence[str]], member: Member, old_uuid: str) -> list[str]:
@@ -74,7 +73,7 @@ def wait_for_member(
                 "volumeName or dataSource."
             )
         with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
-            stale = stale_rows(query(connection, _INSTANCES_SQL), member, old_uuid)
+            stale = stale_rows(query(connection, INSTANCES_SQL), member, old_uuid)
         return f"the cluster metadata still lists the old server of {pod} ({', '.join(stale)})" if stale else ""
 
     goal = f"{cluster}: {pod} is ONLINE on a new volume and in the metadata"

@@ -88,7 +88,7 @@ def rebuild_preflight(
     kube = client.connect(namespace)
     # Fail if the cluster's entry in the ConfigMap tiphys-clusters is unreadable, because it might require approval.
     resource = with_declared(kube, kube.cluster(cluster), strict=True)
-    pod = resolve_member(cluster, int(resource["spec"].get("instances", 1)), member)
+    pod = resolve_member(cluster, resource.server_count, member)
     credentials = root_credentials(kube, resource)
     facts = survey.with_comparisons(kube, survey.read_facts(kube, cluster, pod, workflow, credentials), credentials)
     errant = str(facts.own_errant)
@@ -97,7 +97,7 @@ def rebuild_preflight(
         raise Refused.because(reasons, RebuildPreflightOutputs(False, False, "", errant, refusal))
     plan = describe_plan(facts, dry_run=dry_run)
     log("plan-made", plan=plan, dry_run=dry_run)
-    production = is_production(resource["metadata"].get("labels"))
+    production = is_production(resource.labels)
     return RebuildPreflightOutputs(not dry_run, production and not dry_run, facts.claim_uid, errant, plan)
 
 
@@ -136,7 +136,7 @@ def rebuild_member(
         raise BadParameters(f"errant-gtids: {error}. Pass the output of rebuild-preflight.") from error
     kube = client.connect(namespace)
     resource = kube.cluster(cluster)
-    pod = resolve_member(cluster, int(resource["spec"].get("instances", 1)), member)
+    pod = resolve_member(cluster, resource.server_count, member)
     credentials = root_credentials(kube, resource)
     state: dict[str, object] = {"member": pod, "claim_uid": claim_uid}
     if rollback := survey.rollback_waiting_for(resource, pod):

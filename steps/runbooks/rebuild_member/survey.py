@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.gtid import GtidSet
@@ -15,6 +14,7 @@ from steps.cluster.health.read_facts import beyond_primary
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.locks.record import ClusterLock, read_annotation
 from steps.cluster.operator.old_volumes import claim_of
+from steps.cluster.resource import Cluster
 from steps.cluster.topology import Member, Topology, server_addresses
 from steps.cluster.waiting import ClusterSnapshot, read_cluster
 from steps.core.errors import StepError
@@ -90,7 +90,7 @@ def missing_on(primary: Member, gtids: GtidSet, credentials: Credentials) -> Gti
         return GtidSet.parse(beyond_primary(connection, str(gtids)))
 
 
-def rollback_waiting_for(cluster: Object, pod: str) -> ClusterLock | None:
+def rollback_waiting_for(cluster: Cluster, pod: str) -> ClusterLock | None:
     """Return the cluster lock if its run has failed and its rollback waits for `pod`. A rebuild may take it over."""
     lock = read_annotation(cluster)
     return lock if lock is not None and pod in lock.waiting_for else None

@@ -43,7 +43,7 @@ It is short because `reap` has other work, and retries the cleanup in its next r
 def recover_remove(namespace: str, cluster: str, workflow: str) -> None:
     """Remove this run's scratch cluster, temporary dump and unfinished copies, and release its cluster lock."""
     kube = client.connect(namespace)
-    if journal.find(kube, workflow) or kube.find("innodbclusters", scratch_cluster.scratch_name(cluster, workflow)):
+    if journal.find(kube, workflow) or kube.find_cluster(scratch_cluster.scratch_name(cluster, workflow)):
         clean_up(kube, cluster, workflow)
         cluster_lock.release(kube, cluster, workflow)
 
@@ -57,7 +57,7 @@ def clean_up(kube: Kube, cluster: str, workflow: str, seconds: float = scratch_c
         with closing(Bucket.from_environment()) as bucket:
             dump = TemporaryDump(bucket, kube.namespace, workflow)
             # If the temporary dump is incomplete, nothing was loaded into the live cluster, so skip its cleanup.
-            if dump.is_complete() and (resource := kube.find("innodbclusters", cluster)):
+            if dump.is_complete() and (resource := kube.find_cluster(cluster)):
                 credentials = root_credentials(kube, resource)
                 settle(Target(wait_for_primary(kube, cluster, credentials, seconds), credentials), dump)
             dump.delete()

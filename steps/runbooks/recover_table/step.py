@@ -145,7 +145,7 @@ def recover_preflight(
         if not dry_run:
             _hold(bucket, recovery.backup.name, workflow)
     log("plan-made", plan=plan, dry_run=dry_run)
-    production = is_production(resource["metadata"].get("labels"))
+    production = is_production(resource.labels)
     needs_approval = (production and replace) or read_declarations(kube).may_protect(resource)
     return RecoverPreflightOutputs(not dry_run, needs_approval and not dry_run, request.encode(), plan)
 

@@ -6,7 +6,6 @@ import os
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
-from typing import Any
 
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
@@ -26,7 +25,7 @@ from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import Target
 from steps.backups.swap.replace import Hooks
 from steps.backups.swap.staging import TemporaryNames, relocated_plan
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import abort_upload, delete_objects, list_uploads
 from steps.cluster.restores.state import Restore
@@ -149,7 +148,7 @@ class Transfer:
         """Raise StepError unless the tables in `schemas` have the same checksums as on the scratch server."""
         with ExitStack() as stack:
 
-            def connect(target: Target, *statements: str) -> list[Any]:
+            def connect(target: Target, *statements: str) -> list[Connection]:
                 connections = [stack.enter_context(target.session()) for _ in range(2)]
                 for connection in connections:
                     for statement in (SESSION_SQL, *statements):

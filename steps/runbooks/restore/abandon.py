@@ -10,7 +10,7 @@ from steps.backups.loading.unfinished import CLONED_ANNOTATION, FINISHED_ANNOTAT
 from steps.backups.recovery.temporary_settings import put_back
 from steps.backups.swap.replace import discard
 from steps.clients.mysql.connection import query
-from steps.cluster.client import Kube
+from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.restores import recovery as recovery_state
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import ENDED_PHASES, LOCK, REPLACE_PHASES, ROLLED_BACK, SCHEMA, read_restores
@@ -61,11 +61,11 @@ def abandon_restores(kube: Kube, cluster: str, target: Target, backup: str, *, d
         if recovery and not recovery.done:
             put_back(target, recovery)
             query(connection, f"DELETE FROM {SCHEMA}.recovery")
-    annotations = resource["metadata"].get("annotations") or {}
+    annotations = resource.annotations
     if CLONED_ANNOTATION in annotations and FINISHED_ANNOTATION not in annotations:
-        kube.annotate("innodbclusters", cluster, {FINISHED_ANNOTATION: "abandoned"})
+        kube.annotate(CLUSTERS, cluster, {FINISHED_ANNOTATION: "abandoned"})
     if ANNOTATION in annotations:
-        kube.annotate("innodbclusters", cluster, {ANNOTATION: None})
+        kube.annotate(CLUSTERS, cluster, {ANNOTATION: None})
     summary = f"The restore of {names} was abandoned."
     if any(item.partial_data for item in found):
         log("warning-given", message=f"{summary} The next backup will copy the data of {cluster}, which is incomplete.")

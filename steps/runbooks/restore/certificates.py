@@ -11,6 +11,7 @@ import re
 from typing import Any
 
 from steps.cluster.client import Kube
+from steps.cluster.operator.names import router_tls_secret, servers_service
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.spec.references import exists
 from steps.cluster.spec.source import lookup
@@ -35,10 +36,10 @@ def choose_secrets(kube: Kube, spec: dict[str, Any], source: str, cluster: str) 
         elif authority == server:
             authority = f"{cluster}-tls"
         server = f"{cluster}-tls"
-    if renamed and exists(kube, "Secret", f"{cluster}-router-tls"):
-        router = f"{cluster}-router-tls"
-    elif not router and exists(kube, "Secret", f"{source}-router-tls"):
-        router = f"{source}-router-tls"
+    if renamed and exists(kube, "Secret", router_tls_secret(cluster)):
+        router = router_tls_secret(cluster)
+    elif not router and exists(kube, "Secret", router_tls_secret(source)):
+        router = router_tls_secret(source)
     spec.update(tlsSecretName=server, tlsCASecretName=authority)
     if router:
         spec["router"]["tlsSecretName"] = router
@@ -48,7 +49,7 @@ def certificate_problem(kube: Kube, spec: dict[str, Any], cluster: str, servers:
     """Return why the server certificate is not valid for the cluster's pods, or an empty string if it is valid."""
     secret = spec["tlsSecretName"]
     template = spec.get("serviceFqdnTemplate") or _DEFAULT_TEMPLATE
-    service = template.replace("{service}", f"{cluster}-instances").replace("{namespace}", kube.namespace)
+    service = template.replace("{service}", servers_service(cluster)).replace("{namespace}", kube.namespace)
     advice = (
         f"issue a certificate for *.{service.replace('{domain}', 'cluster.local')} (with your cluster domain) and "
         f"store it in the Secret {cluster}-tls"

@@ -11,7 +11,6 @@ import click
 
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.catalog.leases import read_lease
-from steps.backups.catalog.listing import parse_time
 from steps.backups.like import like
 from steps.backups.loading.disabled_events import disable_events, list_disabled
 from steps.backups.loading.grants import allow_partial_revokes
@@ -31,6 +30,7 @@ from steps.clients.mysql.option_file import same_value, settings_of
 from steps.clients.mysql.prepared_xa import announce_prepared
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client, tls
+from steps.cluster.resource import Cluster
 from steps.cluster.restores.recovery import RecoveryState, read_recovery
 from steps.cluster.spec.copy import separate_keyring
 from steps.cluster.spec.innodbcluster import (
@@ -111,7 +111,7 @@ def clone_backup(
 
 def finish_clone(
     target: Target,
-    cluster: Object,
+    cluster: Cluster,
     plan: RecoveryPlan | None,
     *,
     workflow: str,
@@ -127,10 +127,10 @@ def finish_clone(
         Refused: An earlier run restored the cluster to a different point in time. Also raised if `plan` is None
             but an earlier run left a binlog replay unfinished.
     """
-    runs_events = same_value(settings_of(cluster["spec"].get("mycnf", "")).get("event_scheduler", "ON"), "ON")
+    runs_events = same_value(settings_of(cluster.mycnf).get("event_scheduler", "ON"), "ON")
     with target.session() as connection:
         baseline, state = read_baseline(connection), read_recovery(connection)
-        age = datetime.now(UTC) - parse_time(cluster["metadata"]["creationTimestamp"])
+        age = datetime.now(UTC) - cluster.created_at
         name, gtids, seconds = baseline.place, baseline.instance.gtid_executed, round(age.total_seconds(), 3)
         outputs = RestoreOutputs(name, 0, seconds, seconds, gtids, "taken-over", "", "aes-gcm", "complete", "")
         if state and state.done:

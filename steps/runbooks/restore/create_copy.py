@@ -9,11 +9,11 @@ import click
 
 from steps.backups.like import LIKE_ANNOTATION, SERVERS_ANNOTATION, earlier_copy, like, read_source, sized_like
 from steps.backups.loading.stored_request import mark_new_cluster
-from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
-from steps.cluster.client import Kube
+from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.operator.old_volumes import describe_old_data, leftover_claims
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.copy import copy_of, differences
 from steps.cluster.spec.innodbcluster import (
     CREATED_BY_ANNOTATION,
@@ -84,7 +84,7 @@ def create_copy(
     if not like:
         return
     kube = client.connect(namespace)
-    if (existing := kube.find("innodbclusters", cluster)) is not None:
+    if (existing := kube.find_cluster(cluster)) is not None:
         earlier_copy(existing)
         log("cluster-unchanged", cluster=cluster)
         return
@@ -100,7 +100,7 @@ def create_copy(
     create(kube, cluster, source, sized_like(source, requested), start_with)
 
 
-def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Object:
+def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Cluster:
     """Create an InnoDBCluster from the source's spec, along with its root Secret. Return the created resource.
 
     Raises:
@@ -115,10 +115,10 @@ def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest,
         log("secret-created", secret=secret_name(cluster))
     fit_quota(kube, resource)
     mark_new_cluster(resource)
-    created = kube.create("innodbclusters", resource)
+    created = Cluster(kube.create(CLUSTERS, resource))
     uses = [f"{kind} {name}" for kind, name in references(spec, optional=True)]
     log("cluster-created", cluster=cluster, servers=start_with, routers=wanted.routers, like=source.name, uses=uses)
-    if changed := differences(spec, created["spec"], depth=2):
+    if changed := differences(spec, created.spec, depth=2):
         log(
             "warning-given",
             message=f"The API server removed or changed these fields of {cluster}: {', '.join(changed)}. The "
@@ -127,7 +127,7 @@ def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest,
     return created
 
 
-def checked_copy(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Object:
+def checked_copy(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Cluster:
     """Return the InnoDBCluster to create. Raise Refused if that cluster would be unable to start."""
     resource = copy_of(source, cluster, replace(wanted, servers=start_with), my_cnf(wanted.mycnf))
     resource["metadata"]["annotations"] = {LIKE_ANNOTATION: source.name, SERVERS_ANNOTATION: str(wanted.servers)}

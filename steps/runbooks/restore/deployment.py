@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.like import earlier_copy, sized_like
 from steps.backups.loading.settings_plan import new_cluster_settings, settings_to_deploy
-from steps.clients.kube.api import Object
 from steps.clients.mysql.option_file import settings_of
 from steps.cluster.policy.production import is_production
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.copy import lacking, spec_for
 from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL, ClusterRequest, my_cnf, new_cluster
 from steps.cluster.spec.source import SourceSpec
@@ -34,7 +34,7 @@ class Deployment:
 
 
 def plain_cluster(
-    plan: RestorePlan, cluster: str, wanted: ClusterRequest, existing: Object | None, *, replay: bool
+    plan: RestorePlan, cluster: str, wanted: ClusterRequest, existing: Cluster | None, *, replay: bool
 ) -> Deployment:
     """Return the deployment parameters for a restore that does not copy a cluster spec (`like` is not set)."""
     request = replace(wanted, mycnf=settings_to_deploy(plan, wanted.mycnf, existing, replay=replay))
@@ -74,7 +74,7 @@ def new_copy(
     return Deployment(replace(sized_like(source, wanted), mycnf=""), overrides, omitted, warning if omitted else "")
 
 
-def resumed_copy(existing: Object, wanted: ClusterRequest) -> Deployment:
+def resumed_copy(existing: Cluster, wanted: ClusterRequest) -> Deployment:
     """Return the deployment parameters for a cluster that an interrupted restore created.
 
     Raises:

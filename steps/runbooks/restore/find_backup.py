@@ -163,7 +163,7 @@ def find_backup(
         ]
         requested = ClusterRequest(servers, routers, version or "", mycnf or "", storage)
         new = NewCluster(kube, bucket, cluster, requested, like, needs_dump)
-        existing = kube.find("innodbclusters", cluster)
+        existing = kube.find_cluster(cluster)
         if begun := unfinished_backup(existing):
             check_same_backup(bucket, cluster, begun, backup, (namespace, from_cluster or cluster))
             backup = begun
@@ -237,9 +237,9 @@ def _physical_outputs(new: NewCluster, name: str, *, recovery: bool) -> FindBack
     backup, servers, lacks = open_backup(new.bucket, name), 1, []
     backup.check_listing()
     wanted, source = new.plan(backup)
-    if existing := kube.find("innodbclusters", cluster):
-        servers = int(existing["spec"].get("instances", 1))
-        if recovery and "initDB" not in existing["spec"]:
+    if existing := kube.find_cluster(cluster):
+        servers = existing.server_count
+        if recovery and "initDB" not in existing.spec:
             wait_for_servers(kube, cluster, root_credentials(kube, existing))
     elif source:
         lacks = list(spec_for(source, cluster)[1])
@@ -274,7 +274,7 @@ def _check_cluster_is_empty(
     """
     resource = kube.cluster(cluster)
     credentials = root_credentials(kube, resource)
-    if recovery and not dry_run and (resource.get("status") or {}).get("createTime"):
+    if recovery and not dry_run and resource.is_initialized:
         # A server that restarted during an earlier binlog replay cannot rejoin the group by itself.
         # Make restarted servers rejoin the group now, or deploy-cluster would time out while it waits for them.
         wait_for_servers(kube, cluster, credentials)

@@ -30,7 +30,7 @@ def restrictive_settings(kube: Kube, plan: RecoveryPlan) -> dict[str, str]:
     if plan.last is None or plan.backup.namespace != kube.namespace:
         return {}
     try:
-        if (resource := kube.find("innodbclusters", cluster)) is None:
+        if (resource := kube.find_cluster(cluster)) is None:
             return {}
         with primary_session(kube, cluster, root_credentials(kube, resource)) as connection:
             current = {name: query(connection, _SET_TIME, [name])[0] for name in RESTRICTIVE}

@@ -15,11 +15,11 @@ from steps.backups.dumps.source import S3Source
 from steps.backups.loading.rows import Target
 from steps.backups.loading.stored_request import ANNOTATION, CHOSEN, Parameters, decode
 from steps.backups.loading.unfinished import UnfinishedRestore, continued_backup, read_unfinished
-from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
+from steps.cluster.resource import Cluster
 from steps.cluster.restores.scope import parse_tables
 from steps.cluster.spec.source import lookup
 from steps.cluster.topology import read_topology
@@ -115,7 +115,7 @@ def check_abandon(abandon: bool, create: bool) -> None:
         raise BadParameters("abandon=true applies only to an existing cluster. Omit create.")
 
 
-def current_primary(kube: Kube, resource: Object | None) -> Target | None:
+def current_primary(kube: Kube, resource: Cluster | None) -> Target | None:
     """Return the primary of a cluster if it exists and has one. This neither waits nor changes anything."""
     if resource is None:
         return None
@@ -127,7 +127,7 @@ def current_primary(kube: Kube, resource: Object | None) -> Target | None:
     return Target(topology.primary.address, credentials, others=others)
 
 
-def first_choice(target: Target | None, resource: Object, parameters: Parameters) -> str:
+def first_choice(target: Target | None, resource: Cluster, parameters: Parameters) -> str:
     """Return the backup that an earlier attempt at the same restore chose for `backup=latest`, or else "latest"."""
     if target is not None:
         with target.session() as connection:

@@ -29,7 +29,7 @@ from steps.backups.recovery.stranded_servers import clean_up_servers
 from steps.backups.recovery.target import find_plan, parse_target, recovery_options
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client, options
-from steps.cluster.client import Kube
+from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST
 from steps.cluster.spec.source import lookup
 from steps.core.declare import option, step, target_options
@@ -125,10 +125,10 @@ def restore(
     parameters |= parameters_of(until=until, until_gtid=until_gtid, before_gtid=before_gtid, skip_gtid=skip_gtid)
     parameters |= parameters_of(invisible_key=invisible_key, accept_missing=accept_missing, replace=replace, like=like)
     parameters |= parameters_of(keep_events_disabled=keep_events_disabled, servers=create and grow_to)
-    resource = kube.find("innodbclusters", cluster)
+    resource = kube.find_cluster(cluster)
     cloned = unfinished_backup(resource, workflow)
     if cloned and resource:
-        if not create or schemas or tables or replace or ("initDB" in resource["spec"] and not dry_run):
+        if not create or schemas or tables or replace or ("initDB" in resource.spec and not dry_run):
             raise Refused.because(
                 [f"{cluster} has an unfinished restore of {cloned}. Finish it with create=true backup={cloned}"]
             )
@@ -212,9 +212,9 @@ def restore(
     if may_clone:
         share_partial_revokes(find_primary(kube, cluster))
     if unfinished_backup(resource, workflow):
-        kube.annotate("innodbclusters", cluster, {FINISHED_ANNOTATION: workflow or "manual"})
+        kube.annotate(CLUSTERS, cluster, {FINISHED_ANNOTATION: workflow or "manual"})
     if resource and lookup(resource, "metadata", "annotations", ANNOTATION):
-        kube.annotate("innodbclusters", cluster, {ANNOTATION: None})
+        kube.annotate(CLUSTERS, cluster, {ANNOTATION: None})
     if outputs.verdict == "incomplete" and not accept_missing:
         raise Incomplete(
             f"{cluster} is restored, but these objects are missing or differ from the source: "
@@ -231,7 +231,7 @@ def _dry_run(
     """Check a restore and describe it. With `create`, find-backup has already checked the new cluster."""
     create, origin = "create" in parameters, parameters.get("from-cluster", cluster)
     invisible_key, accept_missing = "invisible-key" in parameters, "accept-missing" in parameters
-    resource = kube.find("innodbclusters", cluster)
+    resource = kube.find_cluster(cluster)
     target = request.current_primary(kube, resource) if create else _existing_primary(kube, cluster)
     lines, replay = [] if resource else [f"Deploy the cluster {cluster}."], []
     if until:

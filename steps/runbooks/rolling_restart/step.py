@@ -10,7 +10,6 @@ from datetime import UTC, datetime, timedelta
 
 import click
 
-from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
 from steps.cluster.changes.election import election_weights
@@ -22,6 +21,7 @@ from steps.cluster.locks.hold import hold_lock, interrupted_run, lock_refusals
 from steps.cluster.options import allow_restart_outage
 from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.options import workflow as workflow_option
+from steps.cluster.resource import Cluster
 from steps.cluster.waiting import ClusterSnapshot, read_cluster, read_settled_cluster
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, StepError, Temporary, VerdictFail
@@ -286,7 +286,7 @@ def _restart_and_measure(
 
 
 def _restart_options(
-    cluster: Object, workflow: str, method: Method, since: datetime | None, seconds: int
+    cluster: Cluster, workflow: str, method: Method, since: datetime | None, seconds: int
 ) -> tuple[RestartOptions, datetime, bool]:
     """Return the restart options, the start time of the run, and whether it resumes an interrupted attempt."""
     lock = interrupted_run(cluster, workflow, NAME)

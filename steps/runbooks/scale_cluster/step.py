@@ -17,7 +17,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
 from steps.cluster.changes.election import applier_queues, election_weights
 from steps.cluster.changes.set_primary import move_primary
-from steps.cluster.client import Kube
+from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.config import partial_revokes
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock
@@ -187,13 +187,11 @@ def _outputs(
 
 
 def _current(kube: Kube, snapshot: ClusterSnapshot) -> CurrentSize:
-    spec = snapshot.cluster["spec"]
     claims = _claim_uids(kube)
-    annotations = snapshot.cluster["metadata"].get("annotations") or {}
-    routers = int((spec.get("router") or {}).get("instances", 0))
+    annotations = snapshot.cluster.annotations
     return CurrentSize(
-        servers=int(spec.get("instances", 1)),
-        routers=routers,
+        servers=snapshot.cluster.server_count,
+        routers=snapshot.cluster.router_count,
         topology=snapshot.topology,
         claims=list(claims),
         unchecked=[name for name, uid in claims.items() if annotations.get(removal.checked_annotation(name)) != uid],
@@ -237,12 +235,12 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
 
     match action.kind:
         case "set-routers":
-            kube.patch("innodbclusters", cluster, {"spec": {"router": {"instances": action.count}}})
+            kube.patch_cluster(cluster, {"spec": {"router": {"instances": action.count}}})
             goal = f"{cluster}: {action.count} Routers ready"
             wait(lambda snapshot: _routers_unmet(snapshot, action.count), goal)
         case "add-server":
-            kube.annotate("innodbclusters", cluster, {removal.checked_annotation(action.pod): None})
-            kube.patch("innodbclusters", cluster, {"spec": {"instances": action.count}})
+            kube.annotate(CLUSTERS, cluster, {removal.checked_annotation(action.pod): None})
+            kube.patch_cluster(cluster, {"spec": {"instances": action.count}})
             old = OldVolumes.of(kube, kube.cluster(cluster), credentials, action.count)
 
             def unmet(snapshot: ClusterSnapshot) -> str:
@@ -255,7 +253,7 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
         case "move-primary":
             move_primary(kube, cluster, action.pod, credentials)
         case "remove-server":
-            kube.patch("innodbclusters", cluster, {"spec": {"instances": action.count}})
+            kube.patch_cluster(cluster, {"spec": {"instances": action.count}})
             goal = f"{cluster}: server {action.pod} removed"
             wait(lambda snapshot: _removal_unmet(snapshot, action.pod, action.count), goal)
         case "delete-claim":
@@ -263,7 +261,7 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
                 kube.delete("persistentvolumeclaims", action.pod)
             except NotFound:
                 log("claim-not-found", claim=action.pod)
-            kube.annotate("innodbclusters", cluster, {removal.checked_annotation(action.pod): None})
+            kube.annotate(CLUSTERS, cluster, {removal.checked_annotation(action.pod): None})
             # Deletion is asynchronous. The claim remains until the pod that uses it has been deleted.
             goal = f"{cluster}: claim {action.pod} deleted"
             wait_until(
@@ -273,7 +271,7 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
 
 def _require_count(snapshot: ClusterSnapshot, action: Action) -> None:
     """Raise StepError if the spec no longer has the server or Router count that `action` set."""
-    spec = snapshot.cluster["spec"]
+    spec = snapshot.cluster.spec
     field, count = "spec.instances", spec.get("instances")
     if action.kind == "set-routers":
         field, count = "spec.router.instances", (spec.get("router") or {}).get("instances")
@@ -331,7 +329,7 @@ def _secure_data(
             advice=f"{pod} was not removed. Run check-cluster, and run {NAME} again when the members have caught up.",
         )
         uid = _claim_uids(kube).get(claim_of(pod))
-    kube.annotate("innodbclusters", cluster, {removal.checked_annotation(pod): uid})
+    kube.annotate(CLUSTERS, cluster, {removal.checked_annotation(pod): uid})
 
 
 def _routers_unmet(snapshot: ClusterSnapshot, count: int) -> str:

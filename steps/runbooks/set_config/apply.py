@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Any
 
 import mysql.connector
 
@@ -61,7 +60,7 @@ def read_variables(connection: Connection, dynamic: Mapping[str, bool]) -> list[
 
 
 def set_everywhere(
-    members: Mapping[str, Any],
+    members: Mapping[str, Connection],
     settings: Mapping[str, Sequence[Setting]],
     static: set[str],
     *,
@@ -132,7 +131,9 @@ def is_full(error: Exception) -> bool:
     return TOO_MANY in (getattr(error, "errno", 0), getattr(error.__cause__, "errno", 0))
 
 
-def restore_through_open_connections(members: Mapping[str, Any], before: Mapping[str, Sequence[SavedVariable]]) -> None:
+def restore_through_open_connections(
+    members: Mapping[str, Connection], before: Mapping[str, Sequence[SavedVariable]]
+) -> None:
     """Restore dynamic variables over the existing connections, because members may refuse new connections.
 
     A failure is only logged, because the full rollback of set-config runs next and restores the variables again.

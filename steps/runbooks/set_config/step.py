@@ -6,7 +6,6 @@ import textwrap
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
-from typing import Any
 
 import click
 
@@ -228,7 +227,7 @@ def _set_dynamic(
             raise connection_refused(pod, error) from error
 
     with ExitStack() as stack:
-        members: dict[str, Any] = {
+        members = {
             pod: stack.enter_context(session(address, SERVER_PORT, credentials, what=pod))
             for pod, address in addresses.items()
         }

@@ -46,7 +46,7 @@ def inspect_config(
         BadParameters: The cluster has no ConfigMap.
         Temporary: A member does not respond.
     """
-    cluster = str(snapshot.cluster["metadata"]["name"])
+    cluster = snapshot.cluster.name
     try:
         files = cluster_config.read(kube, cluster)
     except NotFound as error:

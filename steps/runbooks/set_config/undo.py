@@ -145,7 +145,7 @@ def _on_each_member(
     cluster: str,
     user: Credentials,
     before: SavedConfig,
-    action: Callable[[Any, tuple[SavedVariable, ...]], Any],
+    action: Callable[[Connection, tuple[SavedVariable, ...]], Any],
 ) -> dict[str, Any]:
     """Run an action on every member and return the results by pod name. Raise errors only after trying all members."""
     addresses = server_addresses(kube.servers(cluster))
@@ -226,7 +226,7 @@ def undo_from_lock(kube: Kube, cluster: str, lock: ClusterLock) -> list[str]:
 
     Do nothing if `lock` is not set on the InnoDBCluster. A run that never acquired the lock has changed nothing.
     """
-    resource = kube.find("innodbclusters", cluster)
+    resource = kube.find_cluster(cluster)
     if resource is None or read_annotation(resource) != lock:
         return []
     return undo(kube, cluster, lock.workflow, SavedConfig.of(lock.previous_state))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from steps.cluster import client
 from steps.cluster.group_mode.revert import restore_single_primary
 from steps.cluster.locks import multi_primary
 from steps.cluster.options import workflow as workflow_option
@@ -14,10 +15,8 @@ from steps.core.log import log
 @workflow_option
 def topology_undo(namespace: str, cluster: str, workflow: str) -> None:
     """Restore single-primary mode if this workflow's mode switch was time-limited or was interrupted."""
-    from steps.cluster.client import connect
-
-    kube = connect(namespace)
-    resource = kube.find("innodbclusters", cluster)
+    kube = client.connect(namespace)
+    resource = kube.find_cluster(cluster)
     note = None if resource is None else multi_primary.read(resource)
     if resource is None or note is None or note.workflow != workflow:
         log("undo-skipped", why="this run has not put the cluster into multi-primary mode")

@@ -7,11 +7,10 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from itertools import groupby
-from typing import Any
 
 import mysql.connector
 
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.core import polling
 from steps.core.errors import StepError, Temporary
@@ -63,7 +62,7 @@ class Applier:
     def __init__(
         self,
         server: Server,
-        watcher: Any,
+        watcher: Connection,
         writer: EventWriter,
         store: Store,
         stagings: Sequence[Staging],

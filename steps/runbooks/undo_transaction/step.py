@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, TypeVar
 import click
 
 from steps.backups.binlogs.values import parse_gtids
-from steps.clients.kube.api import Object
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import require_writable
@@ -20,6 +19,7 @@ from steps.cluster.locks.hold import hold_lock, lock_refusals
 from steps.cluster.options import workflow as workflow_option
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.policy.production import is_production
+from steps.cluster.resource import Cluster
 from steps.cluster.topology import read_topology
 from steps.core.declare import artifact, option, outputs_folder, parameter, step, target_options
 from steps.core.errors import Incomplete, Refused, Temporary
@@ -132,7 +132,7 @@ def undo_preflight(
     advice = ["Nothing was changed. To undo, submit the same command with -p dry-run=false."]
     outputs = _conclude(result, namespace, advice if planned and dry_run else [])
     go = planned and not dry_run
-    production = is_production(resource["metadata"].get("labels"))
+    production = is_production(resource.labels)
     return UndoPreflightOutputs(**vars(outputs), go=go, needs_approval=go and production)
 
 
@@ -157,14 +157,13 @@ def undo_transaction(
         return _conclude(_undo(kube, kube.cluster(cluster), request), namespace, [])
 
 
-def _undo(kube: Kube, resource: Object, request: Request) -> Result:
+def _undo(kube: Kube, resource: Cluster, request: Request) -> Result:
     from steps.backups.binlogs.archive.layout import archives_of
-    from steps.backups.catalog.listing import parse_time
     from steps.backups.encryption import Keyring
     from steps.clients.s3.bucket import Bucket
     from steps.runbooks.undo_transaction.run import undo
 
-    name, credentials = str(resource["metadata"]["name"]), root_credentials(kube, resource)
+    name, credentials = resource.name, root_credentials(kube, resource)
 
     def primary() -> str:
         topology = read_topology(kube, name, credentials=credentials)
@@ -173,7 +172,7 @@ def _undo(kube: Kube, resource: Object, request: Request) -> Result:
         require_writable(topology, credentials)
         return topology.primary.address
 
-    created, keyring = parse_time(resource["metadata"]["creationTimestamp"]), Keyring.read(os.environ)
+    created, keyring = resource.created_at, Keyring.read(os.environ)
     with closing(Bucket.from_environment(connections=16)) as bucket:
         cluster = LiveCluster(
             name, created, primary, credentials, lambda: archives_of(bucket, kube.namespace, name), keyring

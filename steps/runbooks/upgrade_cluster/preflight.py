@@ -149,7 +149,7 @@ def preflight(
         images=images,
         order=tuple(order),
         primary=snapshot.topology.primary.pod if snapshot.topology.primary else "",
-        routers=int((snapshot.cluster["spec"].get("router") or {}).get("instances", 0)),
+        routers=snapshot.cluster.router_count,
         routers_behind=tuple(f"{pod} {tag}" for pod, tag in routers.items() if tag != str(request.version)),
         old=previous_version,
         backup=missing or backup,
@@ -167,10 +167,10 @@ def preflight(
 
 def _previous_version(kube: Kube, snapshot: ClusterSnapshot, target: Version) -> str:
     """Return the version to roll back to, from the cluster's spec or else from its images."""
-    requested = str(snapshot.cluster["spec"].get("version") or "")
+    requested = snapshot.cluster.version
     if requested and requested != str(target):
         return requested
-    servers = kube.find("statefulsets", str(snapshot.cluster["metadata"]["name"]))
+    servers = kube.find("statefulsets", snapshot.cluster.name)
     template_version = template_tag(servers, SERVER_CONTAINER)
     if template_version and template_version != str(target):
         return template_version

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from steps.clients.kube.api import Object
+from steps.cluster.resource import Cluster
 from steps.cluster.spec import gitops
 from steps.core.errors import StepError
 
@@ -13,7 +13,7 @@ class VersionReverted(StepError):
     """Another client changed spec.version during the upgrade."""
 
 
-def sync_refusals(cluster: Object, target: str) -> list[str]:
+def sync_refusals(cluster: Cluster, target: str) -> list[str]:
     """Return a refusal if Argo CD or Flux manages the cluster, because a sync would revert the new version."""
     manager = gitops.manager_of(cluster)
     if manager is None or not manager.syncs:
@@ -28,10 +28,10 @@ def sync_refusals(cluster: Object, target: str) -> list[str]:
     ]
 
 
-def git_change(cluster: Object, target: str) -> str:
+def git_change(cluster: Cluster, target: str) -> str:
     """Log and return the change that the user must make in Git. Return "" if no GitOps tool manages the cluster."""
     spec: dict[str, Any] = {"version": target}
-    if (cluster["spec"].get("router") or {}).get("version") is not None:
+    if (cluster.spec.get("router") or {}).get("version") is not None:
         spec["router"] = {"version": target}
     advice = (
         "Make the change after the upgrade has succeeded and before the manifest is applied again, because the old "
@@ -40,9 +40,9 @@ def git_change(cluster: Object, target: str) -> str:
     return gitops.announce(cluster, spec, advice)
 
 
-def require_version(cluster: Object, target: str) -> None:
+def require_version(cluster: Cluster, target: str) -> None:
     """Raise VersionReverted if spec.version is no longer the version that this run set."""
-    current = cluster["spec"].get("version")
+    current = cluster.spec.get("version")
     if current == target:
         return
     manager = gitops.manager_of(cluster)

@@ -13,6 +13,8 @@ from steps.cluster.changes.restart import RestartEvent, restart
 from steps.cluster.changes.restart_plan import RestartOptions
 from steps.cluster.client import Kube
 from steps.cluster.operator.images import ROUTER_CONTAINER, pause_updates, unrecoverable, updates_paused
+from steps.cluster.operator.names import router_deployment
+from steps.cluster.operator.registered import ROUTER_VERSIONS_SQL
 from steps.cluster.version_path import Version
 from steps.cluster.waiting import ClusterSnapshot, read_cluster
 from steps.core.errors import Refused, StepError, VerdictAborted
@@ -20,11 +22,6 @@ from steps.core.log import log
 from steps.runbooks.upgrade_cluster.revert import require_version
 from steps.runbooks.upgrade_cluster.rollback import OPERATOR_SECONDS, set_version, wait_for_operator, wait_for_routers
 from steps.runbooks.upgrade_cluster.survey import server_versions
-
-ROUTER_VERSIONS_SQL = (
-    "SELECT address, version FROM mysql_innodb_cluster_metadata.v2_routers"
-    " WHERE last_check_in > NOW() - INTERVAL 1 DAY OR last_check_in IS NULL"
-)
 
 
 class WrongVersion(StepError):
@@ -74,7 +71,7 @@ class RollingUpgrade:
                 "its own order. Stop the controller or tool that resets the strategy, then try again."
             )
         log("router-upgrade-started", cluster=self.cluster, version=version)
-        self.on_progress(RestartEvent("routers", f"{self.cluster}-router", "router"))
+        self.on_progress(RestartEvent("routers", router_deployment(self.cluster), "router"))
         started = time.monotonic()
         wait_for_routers(
             self.kube,
@@ -86,7 +83,7 @@ class RollingUpgrade:
         )
         seconds = time.monotonic() - started
         log("routers-upgraded", cluster=self.cluster, version=version, seconds=round(seconds, 2))
-        self.on_progress(RestartEvent("routers-ready", f"{self.cluster}-router", "router", seconds=seconds))
+        self.on_progress(RestartEvent("routers-ready", router_deployment(self.cluster), "router", seconds=seconds))
         restart(
             self.kube,
             self.cluster,

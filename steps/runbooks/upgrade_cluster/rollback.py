@@ -22,6 +22,7 @@ from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.cluster_lock import ClusterLock, read_annotation
 from steps.cluster.locks.record import rebuild_advice
 from steps.cluster.operator.images import ROUTER_CONTAINER, has_run, resume_updates, tag, template_tag
+from steps.cluster.operator.names import router_deployment
 from steps.cluster.version_path import Back
 from steps.cluster.waiting import ClusterSnapshot, read_cluster, wait_until
 from steps.core.errors import Refused, StepError, Temporary, TimedOut
@@ -53,7 +54,7 @@ def set_version(kube: Kube, cluster: str, version: str, router: str | None) -> N
     spec: dict[str, Any] = {"version": version}
     if router is not None:
         spec["router"] = {"version": router}
-    kube.patch("innodbclusters", cluster, {"spec": spec})
+    kube.patch_cluster(cluster, {"spec": spec})
 
 
 def wait_for_operator(
@@ -64,7 +65,7 @@ def wait_for_operator(
     Args:
         check: Called before each attempt. If it raises, the wait ends.
     """
-    names = {"statefulsets": cluster, "deployments": f"{cluster}-router"}
+    names = {"statefulsets": cluster, "deployments": router_deployment(cluster)}
     expected = {"statefulsets": version, "deployments": router if router is not None else version}
     for _ in poll(seconds, interval=0.5):
         check()
@@ -103,7 +104,7 @@ def wait_for_routers(
 
     def unmet(snapshot: ClusterSnapshot) -> str:
         check(snapshot)
-        expected = int((snapshot.cluster["spec"].get("router") or {}).get("instances", 0))
+        expected = snapshot.cluster.router_count
         upgraded = [pod for pod in snapshot.routers if tag(pod["spec"], ROUTER_CONTAINER) == version and is_ready(pod)]
         if len(upgraded) == len(snapshot.routers) >= expected:
             return ""
@@ -126,12 +127,12 @@ def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> list[str]:
         Temporary: The rollback should be retried later.
         StepError: A member does not rejoin with the old version either.
     """
-    resource = kube.find("innodbclusters", cluster)
+    resource = kube.find_cluster(cluster)
     before = lock.previous_state
-    if resource is None or not before.get("version") or resource["metadata"].get("deletionTimestamp"):
+    if resource is None or not before.get("version") or resource.is_being_deleted:
         return []
     old, router = str(before["version"]), before.get("router")
-    current = str(resource["spec"].get("version") or "")
+    current = resource.version
     if current not in ("", old, str(before.get("target"))):
         raise RollbackNotPossible(
             f"spec.version of {cluster} is {current}, which this run did not set, so it was not changed."
@@ -245,7 +246,7 @@ def rollback_from_lock(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     Nothing is done unless `lock` is set on the InnoDBCluster. A run that never acquired the lock has changed nothing,
     and another run may have set the current version.
     """
-    resource = kube.find("innodbclusters", cluster)
+    resource = kube.find_cluster(cluster)
     if resource is None or read_annotation(resource) != lock:
         return
     try:

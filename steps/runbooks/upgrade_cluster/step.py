@@ -22,6 +22,7 @@ from steps.cluster.operator.images import resume_updates, tags
 from steps.cluster.options import allow_restart_outage, finding_names
 from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.options import workflow as workflow_option
+from steps.cluster.resource import Cluster
 from steps.cluster.spec import gitops
 from steps.cluster.spec.innodbcluster import VERSION, release_of
 from steps.cluster.waiting import ClusterSnapshot, read_cluster
@@ -325,7 +326,7 @@ def _release_lock(kube: Kube, cluster: str, workflow: str, outcome: str) -> None
         cluster_lock.try_to_release(kube, cluster, workflow)
 
 
-def is_resumed(resource: dict[str, Any], workflow: str) -> bool:
+def is_resumed(resource: Cluster, workflow: str) -> bool:
     """Return whether an interrupted attempt of this run still holds the cluster lock."""
     return interrupted_run(resource, workflow, NAME) is not None
 
@@ -337,7 +338,7 @@ def _lock_state(plan: Plan, snapshot: ClusterSnapshot) -> dict[str, Any]:
         name_of(pod): server_instance(pod).uid if name_of(pod) in plan.order else SPARED for pod in snapshot.servers
     }
     before = {"version": plan.old, "target": target, "back": plan.path.back.value, "servers": servers}
-    if (router := (snapshot.cluster["spec"].get("router") or {}).get("version")) is not None:
+    if (router := (snapshot.cluster.spec.get("router") or {}).get("version")) is not None:
         before["router"] = str(router)
     return before
 

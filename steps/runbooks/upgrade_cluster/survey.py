@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.option_file import same_value, settings_of
 from steps.cluster.client import Kube
+from steps.cluster.operator import names
+from steps.cluster.operator.names import SYSTEM_SCHEMAS
+from steps.cluster.resource import Cluster
 from steps.cluster.topology import Topology
 from steps.cluster.version_path import Version, parse
 from steps.core.errors import StepError
@@ -20,21 +22,21 @@ ACCOUNTS_SQL = (
     "SELECT plugin, CONCAT(user, '@', host) FROM mysql.user"
     " WHERE user NOT IN ('mysql.sys', 'mysql.session', 'mysql.infoschema') ORDER BY user, host"
 )
-_SYSTEM = "('mysql', 'sys', 'information_schema', 'performance_schema', 'mysql_innodb_cluster_metadata')"
 CODE_SQL = (
     f"SELECT CONCAT('view ', table_schema, '.', table_name), view_definition FROM information_schema.views"
-    f" WHERE table_schema NOT IN {_SYSTEM}"
+    f" WHERE table_schema NOT IN {SYSTEM_SCHEMAS}"
     f" UNION ALL SELECT CONCAT(LOWER(routine_type), ' ', routine_schema, '.', routine_name), routine_definition"
-    f" FROM information_schema.routines WHERE routine_schema NOT IN {_SYSTEM}"
+    f" FROM information_schema.routines WHERE routine_schema NOT IN {SYSTEM_SCHEMAS}"
     f" UNION ALL SELECT CONCAT('trigger ', trigger_schema, '.', trigger_name), action_statement"
-    f" FROM information_schema.triggers WHERE trigger_schema NOT IN {_SYSTEM}"
+    f" FROM information_schema.triggers WHERE trigger_schema NOT IN {SYSTEM_SCHEMAS}"
     f" UNION ALL SELECT CONCAT('event ', event_schema, '.', event_name), event_definition"
-    f" FROM information_schema.events WHERE event_schema NOT IN {_SYSTEM}"
+    f" FROM information_schema.events WHERE event_schema NOT IN {SYSTEM_SCHEMAS}"
     f" UNION ALL SELECT CONCAT('column ', table_schema, '.', table_name, '.', column_name),"
     f" CONCAT(COALESCE(generation_expression, ''), ' ', COALESCE(column_default, '')) FROM information_schema.columns"
-    f" WHERE table_schema NOT IN {_SYSTEM} AND (generation_expression <> '' OR extra LIKE '%DEFAULT_GENERATED%')"
+    f" WHERE table_schema NOT IN {SYSTEM_SCHEMAS}"
+    f" AND (generation_expression <> '' OR extra LIKE '%DEFAULT_GENERATED%')"
     f" UNION ALL SELECT CONCAT('check ', constraint_schema, '.', constraint_name), check_clause"
-    f" FROM information_schema.check_constraints WHERE constraint_schema NOT IN {_SYSTEM}"
+    f" FROM information_schema.check_constraints WHERE constraint_schema NOT IN {SYSTEM_SCHEMAS}"
 )
 CLUSTER_CNF = "99-extra.cnf"
 """Key of the ConfigMap entry that is generated from spec.mycnf."""
@@ -57,12 +59,12 @@ def server_versions(topology: Topology, credentials: Credentials) -> dict[str, V
     return versions
 
 
-def inspect_servers(kube: Kube, cluster: Object, topology: Topology, credentials: Credentials) -> Inventory:
+def inspect_servers(kube: Kube, cluster: Cluster, topology: Topology, credentials: Credentials) -> Inventory:
     """Collect the features that a cluster uses from its servers and Kubernetes objects. Note any unreadable object."""
-    name = str(cluster["metadata"]["name"])
-    cnf = {"spec.mycnf": str(cluster["spec"].get("mycnf") or "")}
-    files, skipped = _initconf(kube, name)
-    cnf |= {f"ConfigMap {name}-initconf, {key}": text for key, text in files.items() if key.endswith(".cnf")}
+    name = cluster.name
+    cnf = {"spec.mycnf": cluster.mycnf}
+    files, skipped = _option_files(kube, name)
+    cnf |= {f"ConfigMap {names.config_map(name)}, {key}": text for key, text in files.items() if key.endswith(".cnf")}
     persisted: dict[str, frozenset[str]] = {}
     plugins: set[str] = set()
     for member in topology.members:
@@ -76,7 +78,7 @@ def inspect_servers(kube: Kube, cluster: Object, topology: Topology, credentials
         with session(primary.address, SERVER_PORT, credentials, what=f"primary {primary.pod}") as connection:
             for plugin, account in query(connection, ACCOUNTS_SQL):
                 accounts.setdefault(str(plugin), []).append(str(account))
-            code = {str(what): str(text or "") for what, text in query(connection, CODE_SQL)}
+            code = {str(label): str(text or "") for label, text in query(connection, CODE_SQL)}
     differences = drift(cnf["spec.mycnf"], files.get(CLUSTER_CNF)) if CLUSTER_CNF in files else ()
     return Inventory(
         cnf=cnf,
@@ -99,8 +101,8 @@ def drift(mycnf: str, config_map: str | None) -> tuple[str, ...]:
     )
 
 
-def _initconf(kube: Kube, name: str) -> tuple[Mapping[str, str], list[str]]:
+def _option_files(kube: Kube, name: str) -> tuple[Mapping[str, str], list[str]]:
     try:
-        return kube.get("configmaps", f"{name}-initconf").get("data") or {}, []
+        return kube.get("configmaps", names.config_map(name)).get("data") or {}, []
     except StepError as error:
-        return {}, [f"ConfigMap {name}-initconf: {error}"]
+        return {}, [f"ConfigMap {names.config_map(name)}: {error}"]

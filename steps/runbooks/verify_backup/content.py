@@ -8,7 +8,6 @@ import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
-from typing import Any
 
 from steps.backups.catalog.manifest import File, Manifest
 from steps.backups.dumps import layout
@@ -52,7 +51,7 @@ class _Task:
 
     table: str
     size: int
-    work: Callable[[Any, _TableFindings], None]
+    work: Callable[[Connection, _TableFindings], None]
 
 
 def compare_tables(target: Target, plan: RestorePlan, manifest: Manifest, parallel: int) -> list[TableResult]:
@@ -151,8 +150,8 @@ def _tasks(
             yield _Task(table.name, chunk.data_bytes, _compare_chunk(table, chunk.file, file, lock, advance))
 
 
-def _count_uncompared(lock: threading.Lock) -> Callable[[Any, _TableFindings], None]:
-    def work(_: Any, found: _TableFindings) -> None:
+def _count_uncompared(lock: threading.Lock) -> Callable[[Connection, _TableFindings], None]:
+    def work(_: Connection, found: _TableFindings) -> None:
         with lock:
             found.uncompared += 1
 
@@ -161,7 +160,7 @@ def _count_uncompared(lock: threading.Lock) -> Callable[[Any, _TableFindings], N
 
 def _compare_chunk(
     table: TablePlan, name: str, file: File, lock: threading.Lock, advance: Callable[[int], None]
-) -> Callable[[Any, _TableFindings], None]:
+) -> Callable[[Connection, _TableFindings], None]:
     def work(connection: Connection, found: _TableFindings) -> None:
         sha256, size = hashlib.sha256(), 0
         for part in reread_chunk(connection, table.meta.schema, table.meta.table, file):

@@ -205,7 +205,7 @@ def check_comparison(cluster: str, mode: str, compare: str, server: str | None, 
 
 def has_archive(kube: Kube, bucket: Bucket, cluster: str) -> bool:
     """Return whether binlog archiving is enabled for a cluster. For a deleted cluster, check for an archive in S3."""
-    if (found := kube.find("innodbclusters", cluster)) is None:
+    if (found := kube.find_cluster(cluster)) is None:
         return bool(bucket.folders(f"{FOLDER}/{kube.namespace}/{cluster}/"))
     return (with_declared(kube, found)["metadata"].get("labels") or {}).get(BINLOGS_LABEL) == "on"
 

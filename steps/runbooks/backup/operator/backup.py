@@ -18,7 +18,7 @@ from steps.backups.catalog.origin import origin_fields
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.backups.dumps import mysqlbackup
 from steps.backups.dumps.layout import InvalidDump, backup_prefix, dumps
-from steps.backups.dumps.mysqlbackup import PLURAL, MySQLBackupStatus, secret_name
+from steps.backups.dumps.mysqlbackup import MySQLBackupStatus, secret_name
 from steps.backups.dumps.source_settings import SourceSettings, read_settings
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
@@ -26,7 +26,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, sess
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.default_encryption import require_default_encryption
 from steps.clients.s3.settings import Settings
-from steps.cluster.client import CLUSTER_LABEL, Kube
+from steps.cluster.client import BACKUPS, CLUSTER_LABEL, Kube
 from steps.cluster.operator.accounts import FIXED_NAMES, internal_names, names_in_secrets
 from steps.cluster.topology import Topology
 from steps.core.errors import BadParameters, StepError, Temporary, TimedOut
@@ -203,7 +203,7 @@ def back_up(
         _delete(kube, "secrets", secret_name(name))
     bucket.delete(f"{OPERATOR_REQUESTS}/{name}")
     # Delete the MySQLBackup, because finished Jobs would otherwise accumulate with every nightly backup.
-    _delete(kube, PLURAL, name)
+    _delete(kube, BACKUPS, name)
     return manifest, time.monotonic() - started
 
 
@@ -212,7 +212,7 @@ def _find_own(kube: Kube, request: OperatorBackupRequest) -> Object | None:
 
     A failed MySQLBackup is still returned if its Job will be retried.
     """
-    for obj in kube.all(PLURAL, f"{CLUSTER_LABEL}={request.cluster},app.kubernetes.io/managed-by=tiphys"):
+    for obj in kube.all(BACKUPS, f"{CLUSTER_LABEL}={request.cluster},app.kubernetes.io/managed-by=tiphys"):
         meta = obj["metadata"]
         own = request.workflow and (meta.get("annotations") or {}).get(mysqlbackup.WORKFLOW) == request.workflow
         status = MySQLBackupStatus.of(obj).status
@@ -239,7 +239,7 @@ def _create(kube: Kube, bucket: Bucket, settings: Settings, request: OperatorBac
     obj = mysqlbackup.new_mysqlbackup(
         request.name, request.cluster, settings, request.options, request.workflow, request.administrator
     )
-    created = kube.create(PLURAL, obj)
+    created = kube.create(BACKUPS, obj)
     log("mysqlbackup-created", name=request.name, options=request.options)
     return created
 

@@ -11,11 +11,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from steps.backups.dumps.mysqlbackup import PLURAL, MySQLBackupStatus
+from steps.backups.dumps.mysqlbackup import MySQLBackupStatus
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import Kube
+from steps.cluster.client import BACKUPS, Kube
 from steps.core import polling
 from steps.core.errors import StepError, TimedOut
 from steps.core.log import log
@@ -66,7 +66,7 @@ def wait_for_completion(
     written, status, retry = 0, None, _JobRetry(kube, bucket, name, patience.again)
     for _ in polling.poll(math.inf, interval=patience.look):
         try:
-            current = MySQLBackupStatus.of(kube.get(PLURAL, name))
+            current = MySQLBackupStatus.of(kube.get(BACKUPS, name))
         except NotFound:
             raise JobFailed(f"MySQLBackup {name} was deleted while it was running.") from None
         check()
@@ -160,7 +160,7 @@ def _is_running(pod: Object) -> bool:
 def delete_mysqlbackup(kube: Kube, name: str, patience: Timeouts) -> None:
     """Delete a MySQLBackup and wait for its Job's pods to disappear, because they can write until then."""
     with suppress(NotFound):
-        kube.delete(PLURAL, name)
+        kube.delete(BACKUPS, name)
     for _ in polling.poll(patience.end, interval=patience.look):
         if not (pods := kube.all("pods", f"job-name={name}")):
             return
