@@ -27,9 +27,8 @@ from steps.clients.s3.bucket import ObjectExists
 from steps.clients.s3.inventory import abort_upload, list_uploads
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
-from steps.runbooks.archive_binlogs.guard import ForkGuard, MemberUnchecked
 from steps.runbooks.archive_binlogs.monitor import Monitor
-from steps.runbooks.archive_binlogs.witness import MemberDiffers, Witness
+from steps.runbooks.archive_binlogs.witness import ForkGuard, MemberDiffers, MemberUnchecked, Witness
 
 FLUSH_SHARE, MONITOR_SHARE = 0.4, 0.2
 """Intervals between flushes to S3 and between member checks, as fractions of the maximum archive lag.

@@ -15,7 +15,7 @@ from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.binlogs.commits import latest_commit
 from steps.backups.binlogs.lineage import compare_backup, snapshot_deadline
 from steps.backups.binlogs.members import MemberLog
-from steps.backups.catalog.listing import Backup, finished_backups, parse_time
+from steps.backups.catalog.listing import Backup, finished_backups
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket, ObjectExists
 from steps.cluster.resource import Cluster
@@ -24,12 +24,11 @@ from steps.core.log import log
 
 def history_of(cluster: Cluster, group: str, administrator: str) -> History:
     """Return the first binlog history of an InnoDBCluster. Its ID changes if the cluster or its group is recreated."""
-    metadata = cluster["metadata"]
-    created = parse_time(metadata["creationTimestamp"])
-    digest = hashlib.sha256(f"{metadata['uid']} {group}".encode()).hexdigest()
+    created = cluster.created_at
+    digest = hashlib.sha256(f"{cluster.uid} {group}".encode()).hexdigest()
     return History(
-        namespace=metadata["namespace"],
-        cluster=metadata["name"],
+        namespace=cluster.namespace,
+        cluster=cluster.name,
         id=f"{created:%Y%m%d-%H%M%S}-{digest[:8]}",
         group=group,
         created=created,

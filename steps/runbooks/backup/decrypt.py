@@ -6,7 +6,7 @@ import hashlib
 import os
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import IO, Protocol
@@ -47,14 +47,11 @@ def decrypt_backup(backup: str, to: str, parallel: int) -> DecryptBackupOutputs:
 
     The copy is never removed automatically. Delete it when you no longer need it.
     """
-    bucket = Bucket.from_environment(connections=2 * parallel + 2)
-    try:
+    with closing(Bucket.from_environment(connections=2 * parallel + 2)) as bucket:
         source = S3Source(bucket, backup_prefix(backup))
         in_folder = to.startswith(("/", "./"))
         target: Target = FolderTarget(Path(to)) if in_folder else PrefixTarget(bucket, to.strip("/") + "/")
         manifest = decrypt_files(source, target, parallel)
-    finally:
-        bucket.close()
     return DecryptBackupOutputs(target.place, len(manifest.files) + 1, manifest.size)
 
 

@@ -16,6 +16,7 @@ from steps.cluster.cluster_set import cluster_set_of
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.accounts import revoke_foreign_access
 from steps.cluster.operator.old_volumes import OldVolumes, claim_of, describe_old_data, leftover_claims, unused_claims
+from steps.cluster.operator.rejection import rejection_error
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.spec import gitops
 from steps.cluster.spec.innodbcluster import (
@@ -39,7 +40,6 @@ from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import Refused, Temporary
 from steps.core.log import log
 from steps.core.polling import now, poll_until
-from steps.runbooks.deploy_cluster.refusal import rejection_error
 from steps.runbooks.deploy_cluster.write_check import prove_write
 
 
@@ -244,7 +244,7 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
     if not difference.patch:
         log("cluster-unchanged", cluster=cluster)
         return "created" if is_new else "unchanged"
-    kube.patch_cluster(cluster, difference.patch, resource_version=existing["metadata"].get("resourceVersion"))
+    kube.patch_cluster(cluster, difference.patch, resource_version=existing.resource_version)
     log("cluster-changed", cluster=cluster, patch=difference.patch)
     return "created" if is_new else "changed"
 

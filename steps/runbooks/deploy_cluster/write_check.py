@@ -5,7 +5,7 @@ from __future__ import annotations
 import uuid
 from collections.abc import Mapping
 
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.core.errors import Temporary
 from steps.core.polling import now, poll_until
 
@@ -54,7 +54,7 @@ def _read_back(pod: str, address: str, credentials: Credentials, row_id: str, de
     )
 
 
-def _has_row(reader: object, row_id: str) -> bool:
+def _has_row(reader: Connection, row_id: str) -> bool:
     tables = query(
         reader, "SELECT 1 FROM information_schema.tables WHERE table_schema=%s AND table_name='deploy_proof'", [SCHEMA]
     )

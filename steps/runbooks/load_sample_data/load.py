@@ -93,8 +93,8 @@ def inspect_schema(connection: Connection, schema: str) -> SchemaContent:
     immovable = tuple(sorted(f"{kind} {name}" for kind, name in objects))
     marks_sql = f"SELECT number, note FROM {quoted(schema)}.{PROGRESS_TABLE}"
     marks = dict(query(connection, marks_sql)) if PROGRESS_TABLE in tables else {}
-    asked = DataSet(**json.loads(marks[-1])) if -1 in marks else None
-    return SchemaContent(True, tables, asked, frozenset(marks) - {-1}, immovable)
+    requested = DataSet(**json.loads(marks[-1])) if -1 in marks else None
+    return SchemaContent(True, tables, requested, frozenset(marks) - {-1}, immovable)
 
 
 def choose_action(found: SchemaContent, schema: str, wanted: DataSet, replace: bool) -> str:

@@ -29,8 +29,7 @@ from steps.clients.s3.inventory import StoredObject, abort_upload, delete_object
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.core.log import Progress, log, progress
 from steps.runbooks.prune_backups.ownership import Ownership
-from steps.runbooks.prune_backups.piece_listing import objects_of_history, objects_of_pieces
-from steps.runbooks.prune_backups.piece_search import PieceSearch
+from steps.runbooks.prune_backups.pieces import PieceSearch, objects_of_history, objects_of_pieces
 
 GRACE = timedelta(days=1)
 """Safety margin for decisions about which archived binlogs to prune.

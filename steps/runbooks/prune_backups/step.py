@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import closing
 from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -142,8 +143,7 @@ def prune_backups(
     resource = kube.find_cluster(cluster)
     declared = with_declared(kube, resource or {"metadata": {"name": cluster}}, strict=True)
     rules = read_rules(declared if resource or _annotation_of(declared) else None, asked)
-    bucket = Bucket.from_environment(connections=32)
-    try:
+    with closing(Bucket.from_environment(connections=32)) as bucket:
         removal_pending = any(_cluster_of(marker.split("/")[1]) == cluster for marker in bucket.keys(f"{REMOVING}/"))
         finish_removals(bucket, cluster, namespace, dry_run)
         catalog = read_catalog(bucket)
@@ -158,8 +158,6 @@ def prune_backups(
         binlogs = prune_binlogs(
             bucket, namespace, cluster, created=created, dry_run=dry_run, gone=gone, ownership=ownership
         )
-    finally:
-        bucket.close()
     return _outputs(plan, kept_after_all, binlogs, dry_run)
 
 

@@ -11,6 +11,7 @@ from steps.cluster.options import accepted_findings
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import BadParameters
+from steps.core.report.text import DRY_RUN
 from steps.core.report.verdict import count
 
 NAME = "rebuild-member"
@@ -133,7 +134,7 @@ def describe_plan(facts: Facts, *, dry_run: bool) -> str:
     remaining = facts.remaining
     action = f"rebuild {pod} ({member.state if member else 'not in the group'}) of {topology.cluster}"
     lines = [
-        f"dry run: nothing was changed. This would {action}" if dry_run else action,
+        f"{DRY_RUN} This would {action}" if dry_run else action,
         f"1. delete the claim {facts.claim} with its data, then the pod {pod}",
         f"2. wait until the operator has added the new server, with data from {' or '.join(remaining)}",
         "3. check that it is ONLINE, is in the metadata and agrees with the primary",

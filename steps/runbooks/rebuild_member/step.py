@@ -10,6 +10,9 @@ import click
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster import client
+from steps.cluster.changes.frame import (
+    DRY_RUN_REFUSED,
+)
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.hold import HeldLock, hold_lock
@@ -93,7 +96,7 @@ def rebuild_preflight(
     facts = survey.with_comparisons(kube, survey.read_facts(kube, cluster, pod, workflow, credentials), credentials)
     errant = str(facts.own_errant)
     if reasons := refusals(facts, accepted):
-        refusal = f"{'dry run: it would be ' if dry_run else ''}refused: {'; '.join(reasons)}"
+        refusal = f"{DRY_RUN_REFUSED if dry_run else 'refused:'} {'; '.join(reasons)}"
         raise Refused.because(reasons, RebuildPreflightOutputs(False, False, "", errant, refusal))
     plan = describe_plan(facts, dry_run=dry_run)
     log("plan-made", plan=plan, dry_run=dry_run)

@@ -276,7 +276,7 @@ def _recover_on_scratch(
     plan = request.applied_to(_find_plan(kube, bucket, cluster, request.backup, target))
     source = S3Source(bucket, backup_prefix(request.backup))
     name = scratch_name(cluster, workflow)
-    order = VerificationRequest(
+    verification = VerificationRequest(
         workflow,
         kube.namespace,
         cluster,
@@ -289,7 +289,7 @@ def _recover_on_scratch(
         scratch=name,
     )
     if plan.backup.physical:
-        provide_server(kube, order, workflow)
+        provide_server(kube, verification, workflow)
         with find_primary(kube, name).session() as connection:
             backup = read_baseline(connection)
         # A physical backup restores every table, so the changes to all tables are replayed.
@@ -299,7 +299,7 @@ def _recover_on_scratch(
         plan = request.applied_to(replayed)
     else:
         backup, replayed = read_plan(source), plan
-        provide_server(kube, order, workflow, (source, narrowed(backup, plan.only)))
+        provide_server(kube, verification, workflow, (source, narrowed(backup, plan.only)))
     if not dumped:
         on_primary(
             kube,

@@ -67,19 +67,19 @@ class TemporaryDump:
         self.delete()
         budget = plan_memory(MEMORY_MIB, PARALLEL)
         self.bucket.part_bytes = budget.part_bytes
-        what = "the scratch server"
+        subject = "the scratch server"
         keyring = Keyring.read(os.environ)
         options = DumpOptions(
             self._name,
             cluster,
             self.namespace,
-            what,
+            subject,
             _selection(request),
             frozenset(),
             BYTES_PER_CHUNK,
             keyring=keyring,
         )
-        with take_snapshot(scratch.host, scratch.port, scratch.credentials, budget.readers, what=what) as snapshot:
+        with take_snapshot(scratch.host, scratch.port, scratch.credentials, budget.readers, what=subject) as snapshot:
             write_dump(self.bucket, self.prefix, snapshot, options, sealed=True)
 
     def delete(self) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import closing
 from dataclasses import replace
 
 import click
@@ -88,14 +89,11 @@ def create_copy(
         earlier_copy(existing)
         log("cluster-unchanged", cluster=cluster)
         return
-    bucket = Bucket.from_environment(connections=4)
-    try:
+    with closing(Bucket.from_environment(connections=4)) as bucket:
         found = request.resolve(
             kube, bucket, cluster=cluster, backup=backup, from_cluster=None, schemas=None, tables=None
         )
         source = read_source(kube, like, found.source, found.name)
-    finally:
-        bucket.close()
     requested = ClusterRequest(servers, routers, version or "", mycnf or "", storage, environment, drills)
     create(kube, cluster, source, sized_like(source, requested), start_with)
 

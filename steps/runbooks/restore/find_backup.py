@@ -42,7 +42,7 @@ from steps.core.errors import BadParameters, Refused
 from steps.core.log import log
 from steps.runbooks.restore import request
 from steps.runbooks.restore.deployment import new_copy, plain_cluster, resumed_copy
-from steps.runbooks.restore.lease import reserve_backup
+from steps.runbooks.restore.request import reserve_backup
 
 
 @dataclass(frozen=True)

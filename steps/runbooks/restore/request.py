@@ -1,13 +1,15 @@
-"""Defines the options that select a backup and the objects to restore, and looks the backup up in S3."""
+"""Defines the options that select a backup and the objects to restore, and looks up and leases the backup in S3."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
 import click
 
 from steps.backups.catalog.foreign_dumps import BACKUP, find_foreign, is_foreign
+from steps.backups.catalog.leases import FOLDER, read_lease
 from steps.backups.catalog.listing import find_backup, parse_backup, read_catalog, read_head
 from steps.backups.catalog.partial_backups import best_of_latest, log_choice
 from steps.backups.dumps.layout import InvalidDump, backup_prefix
@@ -24,7 +26,7 @@ from steps.cluster.restores.scope import parse_tables
 from steps.cluster.spec.source import lookup
 from steps.cluster.topology import read_topology
 from steps.core.declare import option
-from steps.core.errors import BadParameters
+from steps.core.errors import BadParameters, StepError
 from steps.core.parameters import CLUSTER_NAME, Text
 
 SCHEMA_NAMES = Text("names of schemas, separated by commas", "A-Za-z0-9_,$-", 2000, form="names")
@@ -183,3 +185,18 @@ def _is_partial(bucket: Bucket, name: str) -> bool:
 
 def _split_names(text: str | None) -> list[str]:
     return [name for name in (text or "").split(",") if name]
+
+
+def reserve_backup(bucket: Bucket, name: str, run: str) -> None:
+    """Take a lease that lasts until it expires, or until the same run has restored the backup."""
+    with read_lease(bucket, name, run, lingers=True):
+        pass
+
+
+@contextmanager
+def restore_lease(bucket: Bucket, name: str, run: str) -> Iterator[None]:
+    """Hold a lease during a restore. If the restore succeeds, also remove the lease of `reserve_backup`."""
+    with read_lease(bucket, name, run):
+        yield
+    with suppress(StepError):
+        bucket.delete(f"{FOLDER}/{name}/{run}.lingers")

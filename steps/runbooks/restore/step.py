@@ -40,8 +40,8 @@ from steps.runbooks.restore import request
 from steps.runbooks.restore.abandon import abandon_restores
 from steps.runbooks.restore.clone_backup import finish_clone
 from steps.runbooks.restore.dry_run import describe_restore
-from steps.runbooks.restore.lease import restore_lease
 from steps.runbooks.restore.live_source import restrictive_settings
+from steps.runbooks.restore.request import restore_lease
 
 
 @step("restore")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field, replace
@@ -13,6 +12,11 @@ import click
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
 from steps.cluster.changes.election import election_weights
+from steps.cluster.changes.frame import (
+    DRY_RUN_REFUSED,
+    member_timeout_option,
+    numbered,
+)
 from steps.cluster.changes.restart import RestartEvent, identities, reasons_not_to_restart, restart
 from steps.cluster.changes.restart_plan import Method, Plan, RestartOptions, ceil_to_second, plan, server_instance
 from steps.cluster.client import Kube
@@ -27,6 +31,7 @@ from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, StepError, Temporary, VerdictFail
 from steps.core.log import log
 from steps.core.parameters import Text
+from steps.core.report.text import DRY_RUN
 from steps.core.report.verdict import count
 from steps.core.termination import stop_on_sigterm
 from steps.drills.workload.app_endpoint import app_url as app_url_option
@@ -37,15 +42,10 @@ from steps.drills.workload.measure import (
     WorkloadMeasurement,
     endpoint_to_watch,
 )
+from steps.runs.measured import MeasuredRun, measured_output
 
 NAME = "rolling-restart"
 """Name of the step, which is also stored as `fault` in the cluster lock."""
-
-SWITCH = "switch"
-"""Label of the primary switch in the downtime measurements. Restarts are labelled with the pod name."""
-
-WIDTH = 80
-"""Maximum width of the summary, in columns."""
 
 AHEAD_SECONDS = 60
 """How far `since` may be in the future, to allow for clock skew and for start times that were rounded up."""
@@ -56,18 +56,10 @@ MOMENT = Text("a time such as 2026-11-21T19:30:00Z", "0-9TZ:.+-", 35, first="0-9
 @dataclass(frozen=True)
 class RollingRestartOutputs:
     restarted: str = parameter("Restarted pods in restart order, separated by commas.", is_global=True)
-    write_downtime_seconds: float | None = parameter(
-        "Longest time without an acknowledged write, in seconds. Empty if it was not measured.", is_global=True
-    )
-    lost_writes: int | None = parameter(
-        "Number of acknowledged writes that are missing on a member. Empty if it was not measured.", is_global=True
-    )
-    app_downtime_seconds: float | None = parameter(
-        "Longest time without a successful response from the application, in seconds. Empty if no application was "
-        "monitored.",
-        is_global=True,
-    )
-    in_doubt_writes: int | None = parameter("Number of writes whose outcome is unknown to the client.", is_global=True)
+    write_downtime_seconds: float | None = measured_output("write_downtime_seconds")
+    lost_writes: int | None = measured_output("lost_writes")
+    app_downtime_seconds: float | None = measured_output("app_downtime_seconds")
+    in_doubt_writes: int | None = measured_output("in_doubt_writes")
     new_primary: str = parameter("Pod of the primary at the end of the run.", is_global=True)
     since: str = parameter(
         "Start time of this run. To resume after a failure, pass this value as since.",
@@ -77,15 +69,11 @@ class RollingRestartOutputs:
 
 
 @dataclass
-class RunSummary:
+class RunSummary(MeasuredRun):
     """The progress of a run, from which its outputs and summary are built.
 
     Attributes:
         before: Pods that an interrupted attempt had already restarted.
-        events: The completed restarts and switches, in order.
-        writes: The test clients, or None if the run does not measure downtime.
-        impact: The measurements of the test clients, once they have stopped.
-        resumed: Whether the run continues an interrupted attempt, whose measurements are lost.
     """
 
     cluster: str
@@ -97,13 +85,6 @@ class RunSummary:
     impact: MeasuredImpact | None = None
     resumed: bool = False
 
-    def measure(self) -> MeasuredImpact | None:
-        """Stop the test clients and store their measurements."""
-        if self.writes is not None:
-            impact = self.writes.finish()
-            self.impact = impact.resumed() if self.resumed else impact
-        return self.impact
-
     def complete(self) -> None:
         """At the end of a resumed run, record which pods the interrupted attempt restarted.
 
@@ -111,15 +92,6 @@ class RunSummary:
         """
         if self.resumed:
             self.before += tuple(pod for pod in self.plan.order if pod not in self.done_now)
-
-    def record(self, progress: RestartEvent) -> None:
-        """Log an event, and record it if it completes a restart or a switch."""
-        if self.writes is not None and progress.kind in ("restarting", "switching"):
-            with self.writes.during(SWITCH if progress.kind == "switching" else progress.pod):
-                pass  # Entering the block starts a measurement phase, which lasts until the next phase starts.
-        progress.write_log()
-        if progress.kind in ("restarted", "switched"):
-            self.events.append(progress)
 
     @property
     def restarted(self) -> list[str]:
@@ -141,10 +113,8 @@ class RunSummary:
             action = (
                 f"primary {event.previous} -> {event.pod}" if is_switch else f"{event.pod} restarted ({event.previous})"
             )
-            outage = self.impact.of.get(SWITCH if is_switch else event.pod) if self.impact else None
-            downtime = f", {outage.longest:6.3f} s without a write" if outage else ""
-            lines.append(f"  {action:<40}{event.seconds:6.1f} s{downtime}")
-        return "\n".join(lines + (self.impact.lines() if self.impact else []))
+            lines.append(f"  {action:<40}{event.seconds:6.1f} s{self.downtime_of(event)}")
+        return "\n".join(lines + self.impact_lines())
 
 
 @step(NAME)
@@ -164,13 +134,7 @@ class RunSummary:
     help="Skip members that were restarted at or after this time. To resume a failed run, pass the since "
     "output of that run. If empty, all members are restarted.",
 )
-@option(
-    "--member-timeout-seconds",
-    type=click.IntRange(0, 7200),
-    default=0,
-    help="Timeout in seconds for one member to shut down, start and catch up. 0 means the pod's grace period plus 600 "
-    "s.",
-)
+@member_timeout_option()
 @option(
     "--measure",
     type=click.BOOL,
@@ -314,14 +278,8 @@ def refusals(snapshot: ClusterSnapshot, workflow: str, *, measure: bool, allow_o
 
 def describe_dry_run(restart_plan: Plan, reasons: Sequence[str], cluster: str) -> str:
     """Format the result of a dry run for a terminal."""
-    lines = [f"Dry run, nothing was changed. On cluster {cluster} this would:"]
-    if reasons:
-        lines = ["Dry run, nothing was changed. It would be refused:"]
-    for number, item in enumerate(reasons or restart_plan.steps() or ["do nothing"], start=1):
-        lines += textwrap.wrap(
-            item, WIDTH, initial_indent=f"{number:>3}. ", subsequent_indent="     ", break_on_hyphens=False
-        )
-    return "\n".join(lines)
+    heading = DRY_RUN_REFUSED if reasons else f"{DRY_RUN} On cluster {cluster} this would:"
+    return "\n".join([heading, *numbered(reasons or restart_plan.steps() or ["do nothing"])])
 
 
 def parse_time(text: str | None) -> datetime | None:

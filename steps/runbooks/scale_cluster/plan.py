@@ -9,6 +9,7 @@ from steps.cluster.changes.election import choose_primary
 from steps.cluster.operator.old_volumes import MOST_SERVERS
 from steps.cluster.spec.innodbcluster import claim_name, even_count_warning, pod_name
 from steps.cluster.topology import Topology
+from steps.core.report.text import DRY_RUN
 
 
 @dataclass(frozen=True)
@@ -75,11 +76,11 @@ def describe(scale_plan: Plan, *, dry_run: bool) -> str:
     actions = "; ".join(str(action) for action in scale_plan.actions)
     if not dry_run:
         return actions
-    parts = ["dry run: nothing was changed"]
-    parts += [f"it would be refused: {refusal}" for refusal in scale_plan.refusals]
+    parts = [f"it would be refused: {refusal}" for refusal in scale_plan.refusals]
     if not scale_plan.refusals:
         parts.append(f"planned actions: {actions}" if actions else "there is nothing to do")
-    return "; ".join(parts + [f"warning: {warning}" for warning in scale_plan.warnings])
+    text = "; ".join(parts + [f"warning: {warning}" for warning in scale_plan.warnings])
+    return f"{DRY_RUN} {text[0].upper()}{text[1:]}"
 
 
 def plan(

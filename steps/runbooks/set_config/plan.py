@@ -7,11 +7,10 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from steps.clients.mysql.option_file import has_value, loose_settings, merge_settings, same_value, settings_of
+from steps.cluster.changes.frame import WIDTH
 from steps.cluster.config.stored import StoredConfig
 from steps.runbooks.set_config.settings import Setting
 
-WIDTH = 80
-"""Maximum width of the plan table, in columns."""
 NARROWEST = 8
 HEAD = ("setting", "kind", "where", "current", "requested", "takes effect")
 NOTHING = "not set"

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
-
-import click
 
 from steps.backups.dumps.source_settings import TRANSACTION_LIMIT
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.option_file import settings_of
 from steps.cluster import client
+from steps.cluster.changes.frame import (
+    member_timeout_option,
+    refuse_if_stopped,
+    wrapped,
+)
 from steps.cluster.changes.restart import reasons_not_to_restart
 from steps.cluster.changes.restart_plan import Method, server_instance, too_few_servers
 from steps.cluster.client import Kube
@@ -30,6 +32,7 @@ from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.log import log
+from steps.core.report.text import DRY_RUN
 from steps.core.report.verdict import count
 from steps.core.termination import stop_on_sigterm
 from steps.runbooks.set_config.apply import (
@@ -39,11 +42,11 @@ from steps.runbooks.set_config.apply import (
     restore_through_open_connections,
     set_everywhere,
 )
-from steps.runbooks.set_config.plan import WIDTH, MemberSettings, Plan
+from steps.runbooks.set_config.plan import MemberSettings, Plan
 from steps.runbooks.set_config.restart import bring_back, lock_lifetime, roll
+from steps.runbooks.set_config.rollback import NAME, SavedConfig, undo
 from steps.runbooks.set_config.settings import forbidden, parse
 from steps.runbooks.set_config.survey import TIMEOUT, ConfigSurvey, inspect_config
-from steps.runbooks.set_config.undo import NAME, SavedConfig, undo
 from steps.runbooks.set_config.validate import sources_of
 
 
@@ -66,13 +69,7 @@ class SetConfigOutputs:
     "as a my.cnf fragment. name=DEFAULT removes a setting. If empty, the run corrects any differences from "
     "spec.mycnf on the members and in the ConfigMap.",
 )
-@option(
-    "--member-timeout-seconds",
-    type=click.IntRange(0, 7200),
-    default=0,
-    help="Timeout in seconds for one member to restart for a static setting. 0 means the pod's grace period plus 600 "
-    "s.",
-)
+@member_timeout_option("restart for a static setting")
 @allow_restart_outage
 @dry_run_option
 def set_config(
@@ -114,7 +111,7 @@ def set_config(
     if config_survey.plan.restarts and not (allow_outage or resumed or config_survey.refusals):
         static = ", ".join(sorted(config_survey.plan.static))
         guards += [
-            f"a restart is needed for {static}, and {why}" for why in too_few_servers(snapshot.topology.expected)
+            f"a restart is needed for {static}, and {reason}" for reason in too_few_servers(snapshot.topology.expected)
         ]
     if config_survey.plan.restarts:
         guards += snapshot.cluster_set.switch_refusals(cluster)
@@ -139,8 +136,7 @@ def set_config(
         return replace(planned, git_change=git_change)
     if config_survey.plan.is_done and before is None:
         return _outputs(config_survey, _summary(cluster, config_survey, [], "already applied"))
-    if reason := stop_reason():
-        raise Refused(f"Stopped before the first change: {reason}. Nothing was changed.")
+    refuse_if_stopped(stop_reason)
     if before is None:
         before = _current_config(kube, cluster, credentials, config_survey.plan)
     expires_after = lock_lifetime(len(config_survey.plan.restarts))
@@ -302,30 +298,26 @@ def _outputs(config_survey: ConfigSurvey, summary: str, restarted: Sequence[str]
 
 def _summary(cluster: str, config_survey: ConfigSurvey, restarted: Sequence[str], outcome: str) -> str:
     requested = ", ".join(f"{setting.name}={setting.written}" for setting in config_survey.plan.requested) or "nothing"
-    lines = _wrapped(f"{cluster}: {requested}; {outcome}")
+    lines = wrapped(f"{cluster}: {requested}; {outcome}")
     if _changed_names(config_survey.plan):
         lines += ["Before the change:", *config_survey.plan.table().splitlines()]
     if restarted:
-        lines += _wrapped(f"restarted: {', '.join(restarted)}")
-    return "\n".join(lines + [line for note in config_survey.notes for line in _wrapped(f"note: {note}")])
+        lines += wrapped(f"restarted: {', '.join(restarted)}")
+    return "\n".join(lines + [line for note in config_survey.notes for line in wrapped(f"note: {note}")])
 
 
 def describe_dry_run(config_survey: ConfigSurvey, refusals: Sequence[str], cluster: str) -> str:
     """Format the result of a dry run for a terminal."""
     names, restarts = _changed_names(config_survey.plan), config_survey.plan.restarts
-    lines = [f"Dry run, nothing was changed. On cluster {cluster}:"]
+    lines = [f"{DRY_RUN} On cluster {cluster}:"]
     if config_survey.plan.requested or config_survey.plan.dropped:
         lines += config_survey.plan.table().splitlines()
     if refusals:
-        lines += ["It would be refused:", *(line for refusal in refusals for line in _wrapped(f"- {refusal}"))]
+        lines += ["It would be refused:", *(line for refusal in refusals for line in wrapped(f"- {refusal}"))]
     else:
         action = f"It would change {count(len(names), 'setting')}" if names else "All settings are already applied"
-        order = f", and restart {', '.join(restarts)} one at a time, with the primary last" if restarts else ""
+        restart = f", and restart {', '.join(restarts)} one at a time, with the primary last" if restarts else ""
         if restarts and len(config_survey.plan.states) == 1:
-            order = f", and restart {restarts[0]}, the only server, so the database would be down meanwhile"
-        lines += _wrapped(f"{action}{order}.")
-    return "\n".join(lines + [line for note in config_survey.notes for line in _wrapped(f"note: {note}")])
-
-
-def _wrapped(text: str) -> list[str]:
-    return textwrap.wrap(text, WIDTH, subsequent_indent="  ", break_on_hyphens=False)
+            restart = f", and restart {restarts[0]}, the only server, so the database would be down meanwhile"
+        lines += wrapped(f"{action}{restart}.")
+    return "\n".join(lines + [line for note in config_survey.notes for line in wrapped(f"note: {note}")])

@@ -56,7 +56,7 @@ def inspect_config(
         written = of_names(settings_of(files.mycnf or ""))
         # Do not apply forbidden settings from spec.mycnf. For example, super_read_only=ON would stop all writes.
         selected = [setting for setting in written if not forbidden([setting])]
-        notes += [f"stored, but not applied to any member: {why}" for why in forbidden(written)]
+        notes += [f"stored, but not applied to any member: {reason}" for reason in forbidden(written)]
         after, dropped = config_as_in_spec(files)
     else:
         selected = [setting for setting in requested if not forbidden([setting])]
@@ -79,7 +79,7 @@ def inspect_config(
             continue
         if rejections:
             reporter = "" if len(rejections) == len(responses) else f" (reported by {', '.join(rejections)})"
-            refusals += [f"{why}{reporter}" for why in sorted(set(rejections.values()))]
+            refusals += [f"{reason}{reporter}" for reason in sorted(set(rejections.values()))]
             if all(setting.name not in server.settings for server in servers):
                 continue  # No member recognizes this variable, so omit it from the plan.
         accepted.append(setting)

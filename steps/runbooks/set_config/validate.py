@@ -167,10 +167,10 @@ def _too_few(connection: Connection, setting: Setting, now: str) -> str:
     is_unlimited = setting.name == "max_user_connections" and setting.value == 0
     if is_unlimited or (setting.value >= int(now) and now != "0"):
         return ""
-    used = {str(what): int(number or 0) for what, number in query(connection, USED[setting.name])}
+    used = {str(subject): int(number or 0) for subject, number in query(connection, USED[setting.name])}
     if setting.value >= (minimum := max(used.values(), default=0) + RESERVE):
         return ""
-    usage = ", ".join(f"{what} {number}" for what, number in used.items())
+    usage = ", ".join(f"{subject} {number}" for subject, number in used.items())
     return (
         f"{setting.name}={setting.written} would lock clients out ({usage}); use at least {minimum}, which leaves "
         f"{RESERVE} free"

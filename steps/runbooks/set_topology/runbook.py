@@ -18,5 +18,5 @@ STEPS = {
         "steps.runbooks.set_topology.step:set_topology",
         "Switch between single-primary and multi-primary mode.",
     ),
-    "topology-undo": ("steps.runbooks.set_topology.undo:topology_undo", "Switch back from multi-primary mode."),
+    "topology-undo": ("steps.runbooks.set_topology.rollback:topology_undo", "Switch back from multi-primary mode."),
 }

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
@@ -11,6 +10,14 @@ import click
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
+from steps.cluster.changes.frame import (
+    DRY_RUN_REFUSED,
+    findings_option,
+    log_obstacles,
+    numbered,
+    refuse_if_stopped,
+    wrapped,
+)
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.group_mode.plan import ACCEPTABLE, Finding, GroupInventory, Mode, findings, numbering, unaccepted
@@ -25,9 +32,9 @@ from steps.cluster.topology import Topology, read_topology
 from steps.cluster.waiting import read_cluster, read_settled_cluster
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
-from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME, Text
 from steps.core.parameters.spelling import duration_seconds
+from steps.core.report.text import DRY_RUN
 from steps.core.termination import stop_on_sigterm
 from steps.runbooks.set_topology.router_check import write_through
 
@@ -73,12 +80,7 @@ class SetTopologyOutputs:
     "stopped. If empty, the mode lasts until you run set-topology with mode=single-primary. In multi-primary mode, "
     "Oracle's operator cannot rejoin failed members.",
 )
-@option(
-    "--accept",
-    type=ACCEPT,
-    default=None,
-    help=f"Findings to ignore, separated by commas: {', '.join(ACCEPTABLE)}. Each finding explains its consequence.",
-)
+@findings_option(ACCEPT, ACCEPTABLE)
 @option(
     "--timeout-seconds",
     type=click.IntRange(5, 3600),
@@ -113,7 +115,7 @@ def set_topology(
     snapshot = (
         read_settled_cluster(kube, cluster, credentials) if is_multi else read_cluster(kube, cluster, credentials)
     )
-    waiting = [f"{name_of(pod)} {why}" for pod in snapshot.servers if (why := why_not_ready(pod))]
+    waiting = [f"{name_of(pod)} {problem}" for pod in snapshot.servers if (problem := why_not_ready(pod))]
     group = replace(inspect_group(snapshot.topology, credentials), waiting=waiting)
     chosen = group.topology.member_in_pod(primary) if primary else None
     if primary and (chosen is None or chosen.state != "ONLINE"):
@@ -129,14 +131,7 @@ def set_topology(
     ]
     if lock is not None:
         reasons.insert(0, cluster_lock.locked_message(cluster, lock))
-    for finding in obstacles:
-        log(
-            "obstacle-found",
-            name=finding.name,
-            seen=finding.seen,
-            means=finding.means,
-            accepted=finding.name in accepted,
-        )
+    log_obstacles(obstacles, accepted)
     planned = None
     if dry_run:
         planned = _outputs(group.topology, group.mode, _plan(group, target, reasons, obstacles, lifetime, cluster))
@@ -144,8 +139,7 @@ def set_topology(
         raise Refused.because(reasons, planned)
     if planned is not None:
         return planned
-    if reason := stop_reason():
-        raise Refused(f"Stopped before the first change: {reason}. Nothing was changed.")
+    refuse_if_stopped(stop_reason)
     if target is Mode.SINGLE:
         topology = to_single(kube, cluster, credentials, record, primary or "", timeout_seconds)
         return _finish(kube, cluster, credentials, topology, workflow, timeout_seconds, group, target, obstacles)
@@ -180,7 +174,7 @@ def _finish(
     group: GroupInventory,
     target: Mode,
     obstacles: Sequence[Finding],
-    note: multi_primary.MultiPrimaryMode | None = None,
+    record: multi_primary.MultiPrimaryMode | None = None,
 ) -> SetTopologyOutputs:
     writers = write_through(kube, cluster, topology, credentials, workflow, seconds)
     previous = "unchanged" if group.mode is target else f"was {group.mode.value if group.mode else 'mixed'}"
@@ -188,11 +182,15 @@ def _finish(
     lines += [f"  a write through {router} was accepted by {pod}" for router, pod in sorted(writers.items())]
     lines += [] if writers else ["  no Router is ready, so writes through a Router were not tested"]
     if target is Mode.MULTI:
-        ending = f"automatically at {note.expires}" if note and note.expires else "only with mode=single-primary"
-        lines += _wrapped(f"the cluster switches back {ending}", "  ")
-        lines += [line for warning in _notes(note.lifetime if note else "") for line in _wrapped(warning, "  ")]
+        ending = f"automatically at {record.expires}" if record and record.expires else "only with mode=single-primary"
+        lines += wrapped(f"the cluster switches back {ending}", "  ", indent=4, width=WIDTH)
+        lines += [
+            line
+            for warning in _warnings(record.lifetime if record else "")
+            for line in wrapped(warning, "  ", indent=4, width=WIDTH)
+        ]
     lines += [f"  accepted: {finding}" for finding in obstacles]
-    return _outputs(topology, target, "\n".join(lines), note)
+    return _outputs(topology, target, "\n".join(lines), record)
 
 
 def _plan(
@@ -204,25 +202,23 @@ def _plan(
     cluster: str,
 ) -> str:
     if reasons:
-        lines = ["Dry run, nothing was changed. It would be refused:"]
+        lines = [DRY_RUN_REFUSED]
         items = list(reasons)
     elif group.mode is target:
-        return f"Dry run, nothing was changed. {cluster} is already in {target.value} mode: {roles(group.topology)}"
+        return f"{DRY_RUN} {cluster} is already in {target.value} mode: {roles(group.topology)}"
     else:
-        lines = [f"Dry run, nothing was changed. This would switch {cluster} to {target.value} mode:"]
+        lines = [f"{DRY_RUN} This would switch {cluster} to {target.value} mode:"]
         items = [f"now: {roles(group.topology)}"]
         if target is Mode.MULTI:
             numbers = numbering(group.servers)
             items += [f"{pod}: auto_increment_increment={n}, offset={k}" for pod, (n, k) in numbers.items()]
             items.append(f"it would switch back after {lifetime}" if lifetime else "it would stay in this mode")
-            items += _notes(lifetime)
+            items += _warnings(lifetime)
         items += [f"accepted: {finding}" for finding in obstacles]
-    for number, item in enumerate(items, start=1):
-        lines += _wrapped(item, f"{number:>3}. ")
-    return "\n".join(lines)
+    return "\n".join([*lines, *numbered(items, WIDTH)])
 
 
-def _notes(lifetime: str | None) -> list[str]:
+def _warnings(lifetime: str | None) -> list[str]:
     """Return the warnings about the limitations of multi-primary mode."""
     no_lifetime = (
         "no lifetime was given, so members may drop out one by one until the mode is ended manually; check-cluster "
@@ -231,37 +227,30 @@ def _notes(lifetime: str | None) -> list[str]:
     return [multi_primary.OPERATOR_LIMITATIONS, *([] if lifetime else [no_lifetime])]
 
 
-def _wrapped(text: str, prefix: str) -> list[str]:
-    """Wrap text for a terminal, with `prefix` on the first line and a hanging indent."""
-    return textwrap.wrap(
-        text, WIDTH, initial_indent=prefix, subsequent_indent=" " * max(4, len(prefix)), break_on_hyphens=False
-    )
-
-
 def _undo_after_failure(
-    kube: Kube, cluster: str, credentials: Credentials, note: multi_primary.MultiPrimaryMode, seconds: float
+    kube: Kube, cluster: str, credentials: Credentials, record: multi_primary.MultiPrimaryMode, seconds: float
 ) -> str:
     try:
-        to_single(kube, cluster, credentials, note, "", seconds)
+        to_single(kube, cluster, credentials, record, "", seconds)
     except StepError as error:
         return f"The rollback also failed ({error}). The exit handler or the CronWorkflow reap will retry it."
-    return f"The switch was rolled back, and {note.primary or 'one member'} is the only primary."
+    return f"The switch was rolled back, and {record.primary or 'one member'} is the only primary."
 
 
 def _outputs(
-    topology: Topology, mode: Mode | None, summary: str, note: multi_primary.MultiPrimaryMode | None = None
+    topology: Topology, mode: Mode | None, summary: str, record: multi_primary.MultiPrimaryMode | None = None
 ) -> SetTopologyOutputs:
     primaries = [
         member.pod or member.host
         for member in topology.members
         if member.state == "ONLINE" and member.role == "PRIMARY"
     ]
-    expires = note.expires if note else ""
+    expires = record.expires if record else ""
     return SetTopologyOutputs(
         mode=mode.value if mode else "",
         primaries=",".join(primaries),
-        goes_back=bool(note and note.lifetime),
-        wait=f"{parse_lifetime(note.lifetime) if note and note.lifetime else 0}s",
+        goes_back=bool(record and record.lifetime),
+        wait=f"{parse_lifetime(record.lifetime) if record and record.lifetime else 0}s",
         expires=expires,
         summary=summary,
     )

@@ -84,7 +84,7 @@ def refusals(topology: Topology, lock: ClusterLock | None, workflow: str, router
             "set-topology with mode=single-primary first"
         )
     elif topology.primary is None:
-        unreachable = "; ".join(f"{pod}: {why}" for pod, why in topology.unreachable.items())
+        unreachable = "; ".join(f"{pod}: {reason}" for pod, reason in topology.unreachable.items())
         reasons.append(
             f"there is no primary to switch from ({topology.summary()}{'; ' + unreachable if unreachable else ''}): "
             "run check-cluster"

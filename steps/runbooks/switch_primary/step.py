@@ -12,9 +12,14 @@ import click
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.pods import is_ready, name_of, why_not_ready
+from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials
 from steps.cluster import client
 from steps.cluster.changes.election import applier_queues, election_weights
+from steps.cluster.changes.frame import (
+    DRY_RUN_REFUSED,
+    refuse_if_stopped,
+)
 from steps.cluster.changes.set_primary import move_primary, require_settled
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
@@ -23,6 +28,7 @@ from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.hold import hold_lock, interrupted_run
 from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.options import workflow as workflow_option
+from steps.cluster.primary import primary_session
 from steps.cluster.topology import Topology, read_topology
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.declare import option, parameter, step, target_options
@@ -30,13 +36,15 @@ from steps.core.errors import Refused, StepError, Temporary, TimedOut, VerdictFa
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import poll
+from steps.core.report.text import DRY_RUN
 from steps.core.report.verdict import count
 from steps.core.termination import stop_on_sigterm
 from steps.drills.workload.app_endpoint import app_url as app_url_option
 from steps.drills.workload.app_endpoint import app_verify_tls as app_verify_tls_option
 from steps.drills.workload.measure import MeasuredImpact, WorkloadMeasurement, endpoint_to_watch
-from steps.runbooks.switch_primary import traces
+from steps.drills.workload.verification import clear_unless_diverged
 from steps.runbooks.switch_primary.plan import Candidate, Choice, choose, refusals
+from steps.runs.measured import measured_output
 
 if TYPE_CHECKING:
     from steps.drills.workload.app_endpoint import AppEndpoint
@@ -47,22 +55,17 @@ LOOK_SECONDS = 0.1
 ROUTER_SECONDS = 2.0
 """Timeout for asking one Router which server it routes writes to."""
 
+CLEANUP_TIMEOUT = 60.0
+"""Seconds to keep retrying the cleanup before leaving it to the exit handler."""
+
 
 @dataclass(frozen=True)
 class SwitchPrimaryOutputs:
     old_primary: str = parameter("Pod of the old primary.", is_global=True)
     new_primary: str = parameter("Pod of the new primary; in a dry run, the one that would be chosen.", is_global=True)
-    write_downtime_seconds: float | None = parameter(
-        "Longest time without an acknowledged write, in seconds. Empty if it was not measured.", is_global=True
-    )
-    lost_writes: int | None = parameter(
-        "Number of acknowledged writes that are missing on a member. Empty if it was not measured.", is_global=True
-    )
-    app_downtime_seconds: float | None = parameter(
-        "Longest time without a successful response from the application, in seconds. Empty if no application was "
-        "monitored.",
-        is_global=True,
-    )
+    write_downtime_seconds: float | None = measured_output("write_downtime_seconds")
+    lost_writes: int | None = measured_output("lost_writes")
+    app_downtime_seconds: float | None = measured_output("app_downtime_seconds")
     summary: str = parameter("Summary of the switch or the dry run, with the reason for the choice.", is_global=True)
 
 
@@ -122,7 +125,7 @@ def switch_primary(
     interrupted = interrupted_run(resource, workflow, NAME)
     reasons = refusals(snapshot.topology, lock, workflow, snapshot.ready_routers if measure else None)
     if reasons:
-        planned = _outputs_unchanged(snapshot.topology, "", f"dry run: it would be refused: {'; '.join(reasons)}")
+        planned = _outputs_unchanged(snapshot.topology, "", f"{DRY_RUN_REFUSED} {'; '.join(reasons)}")
         raise Refused.because(reasons, planned if dry_run else None)
     target = str(interrupted.previous_state.get("to") or "") or to if interrupted is not None else to
     choice = choose(snapshot.topology, candidates(kube, snapshot, credentials), target)
@@ -133,8 +136,7 @@ def switch_primary(
         require_settled(snapshot, choice.new.pod)
     if dry_run or (not choice.is_needed and interrupted is None):
         return _outputs_unchanged(snapshot.topology, choice.new.pod, _plan(choice, cluster))
-    if reason := stop_reason():
-        raise Refused(f"Stopped before the first change: {reason}. Nothing was changed.")
+    refuse_if_stopped(stop_reason)
     run = _Switch(kube, cluster, credentials, workflow, choice, timeout_seconds, transaction_seconds, app_endpoint)
     if interrupted is not None:
         run.resume(str(interrupted.previous_state.get("from") or ""))
@@ -158,7 +160,7 @@ def switch_primary(
         held.keep()  # Leave the cluster lock for `clean_up`, which reports an error if it cannot release it.
     try:
         # After an interrupted attempt, also delete any rows that its test clients left behind.
-        traces.clean_up(kube, cluster, credentials, workflow, rows=interrupted is not None)
+        clean_up(kube, cluster, credentials, workflow, rows=interrupted is not None)
     except StepError as error:
         raise StepError(
             f"{outputs.new_primary} is the primary now, but {cluster} is still locked by this run: "
@@ -331,7 +333,7 @@ def _plan(choice: Choice, cluster: str) -> str:
     if not choice.is_needed:
         return f"{cluster}: {choice.why}; nothing was changed"
     action = f"would switch the primary of {cluster} from {choice.old.pod} to {choice.new.pod}"
-    return "\n".join([f"dry run: nothing was changed. This {action}", *_reasons(choice)])
+    return "\n".join([f"{DRY_RUN} This {action}", *_reasons(choice)])
 
 
 def _reasons(choice: Choice) -> list[str]:
@@ -374,3 +376,24 @@ def _outputs(choice: Choice, topology: Topology, impact: MeasuredImpact | None, 
         app_downtime_seconds=app,
         summary=summary,
     )
+
+
+def clean_up(kube: Kube, cluster: str, credentials: Credentials, workflow: str, *, rows: bool) -> None:
+    """Release the run's lock. If `rows` is true, first delete the ledger rows of the run's test clients.
+
+    The exit handler does this only after a failure.
+
+    Raises:
+        StepError: The cleanup did not complete.
+    """
+
+    def attempt() -> None:
+        if rows:
+            with primary_session(kube, cluster, credentials) as connection:
+                clear_unless_diverged(kube, cluster, credentials, connection, {workflow})
+        cluster_lock.release(kube, cluster, workflow)
+
+    try:
+        retry_temporary(attempt, CLEANUP_TIMEOUT)
+    except Temporary as error:
+        raise StepError(str(error)) from error

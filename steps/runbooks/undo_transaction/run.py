@@ -201,11 +201,11 @@ class _Attempt:
     def _check_cycles(self) -> None:
         cycles = f"SELECT COUNT(*), SUM({SIZE}), tbl FROM changes WHERE conflict IS NULL AND cycle GROUP BY cycle"
         for rows, size, number in self._store.db.execute(cycles):
-            what = f"a group of {rows:,} rows in {self._store.tables[number].name} that depend on each other"
+            subject = f"a group of {rows:,} rows in {self._store.tables[number].name} that depend on each other"
             if rows > self._request.batch_rows:
                 advice = f"Set batch-rows={rows} if clients can wait for that batch, or use recover-table"
-                raise Refused.because([f"{what} must be undone in one batch. {advice}"])
-            self._check_transaction(what, logged_bytes(size, rows, in_cycle=True))
+                raise Refused.because([f"{subject} must be undone in one batch. {advice}"])
+            self._check_transaction(subject, logged_bytes(size, rows, in_cycle=True))
 
     def _check_transaction(self, what: str, size: int) -> None:
         size += _OVERHEAD_BYTES + len(str(self._request.gtids))

@@ -182,9 +182,9 @@ class Scan:
         names = [name for name in (*statement.names, statement.table) if name]
         if statement.verb in ("SAVEPOINT", "COMMIT") or (names and all(name.schema == SCHEMA for name in names)):
             return
-        what = f"{statement.verb} {statement.kind}".strip()
+        subject = f"{statement.verb} {statement.kind}".strip()
         if wanted:
-            cannot_undo(f"{gtid} is a statement ({what}), and only row changes can be undone")
+            cannot_undo(f"{gtid} is a statement ({subject}), and only row changes can be undone")
         if statement.kind == "SCHEMA" and statement.verb == "DROP":
             names = [name for name in self._tables if name.schema == names[0].schema]
         elif statement.kind == "INDEX":
@@ -195,7 +195,7 @@ class Scan:
             return
         for name in names:
             if name in self._tables and "TEMPORARY" not in statement.modifiers:
-                cannot_undo(f"{name} was altered since, by {gtid} ({what})")
+                cannot_undo(f"{name} was altered since, by {gtid} ({subject})")
         words = [token.word for token in statement.body.tokens]
         drops_key = any(pair in (("DROP", "FOREIGN"), ("DROP", "CONSTRAINT")) for pair in pairwise(words))
         if self._cascades_unknown and drops_key:

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import textwrap
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 
+from steps.cluster.changes.frame import DRY_RUN_REFUSED, numbered, wrapped
 from steps.cluster.changes.restart_plan import outage_notice
 from steps.cluster.version_path import Back, Finding, Path, Version
-
-WIDTH = 80
-"""Maximum width of the plan, in columns."""
+from steps.core.report.text import DRY_RUN
 
 
 @dataclass(frozen=True)
@@ -115,18 +113,16 @@ class Plan:
         """Format the whole plan for a terminal."""
         path = self.path
         head = f"{self.cluster}: {path.current} -> {path.target}; {self.now()}"
-        lines = textwrap.wrap(head, WIDTH, subsequent_indent="  ", break_on_hyphens=False)
+        lines = wrapped(head)
         if self.refusals:
-            lines += ["Dry run, nothing was changed. It would be refused:"] if dry_run else ["The upgrade is refused:"]
+            lines += [DRY_RUN_REFUSED if dry_run else "The upgrade is refused:"]
             lines += numbered(self.refusals)
             if path.refused:  # There are no steps to list if the upgrade path is unsupported.
                 return "\n".join(lines)
         elif self.is_done:
             lines.append("Nothing to do: every server, Router and image is already at that version.")
         if not self.is_done:
-            verb = (
-                "Once that is fixed, it" if self.refusals else "Dry run, nothing was changed. This" if dry_run else "It"
-            )
+            verb = "Once that is fixed, it" if self.refusals else f"{DRY_RUN} This" if dry_run else "It"
             lines += [f"{verb} would:" if dry_run or self.refusals else f"{verb} will:", *numbered(self.steps())]
         notes = [*self.path.notes, *(str(finding) for finding in self.findings if not finding.stops), *self.warnings]
         if self.backup and not self.make_backup and self.backup not in self.refusals:
@@ -136,13 +132,3 @@ class Plan:
         if not self.is_done:
             lines += ["Rollback:", *numbered(self.way_back())]
         return "\n".join(lines)
-
-
-def numbered(items: Sequence[str]) -> list[str]:
-    """Format items as a numbered list, wrapped for a terminal."""
-    lines: list[str] = []
-    for number, item in enumerate(items, start=1):
-        lines += textwrap.wrap(
-            item, WIDTH, initial_indent=f"{number:>3}. ", subsequent_indent="     ", break_on_hyphens=False
-        )
-    return lines

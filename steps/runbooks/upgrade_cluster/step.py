@@ -13,6 +13,11 @@ from steps.backups.status.backups import catalog_or_error
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
+from steps.cluster.changes.frame import (
+    findings_option,
+    log_obstacles,
+    member_timeout_option,
+)
 from steps.cluster.changes.restart_plan import SERVER_CONTAINER, SPARED, Method, RestartOptions, server_instance
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
@@ -41,6 +46,7 @@ from steps.runbooks.upgrade_cluster.roll import RollingUpgrade
 from steps.runbooks.upgrade_cluster.rollback import NAME, ROLLBACK_FAILED, try_rollback
 from steps.runbooks.upgrade_cluster.summary import RunSummary
 from steps.runbooks.upgrade_cluster.survey import server_versions
+from steps.runs.measured import measured_output
 
 if TYPE_CHECKING:
     from steps.backups.catalog.listing import Catalog
@@ -68,12 +74,7 @@ make_option = option(
     default=False,
     help="Create a backup first if none is recent enough. Without this option, such an upgrade is refused.",
 )
-accept_option = option(
-    "--accept",
-    type=ACCEPT,
-    default=None,
-    help=f"Findings to ignore, separated by commas: {', '.join(ACCEPTABLE)}. Each finding explains its consequence.",
-)
+accept_option = findings_option(ACCEPT, ACCEPTABLE)
 measure_option = option(
     "--measure",
     type=click.BOOL,
@@ -106,13 +107,9 @@ class UpgradeClusterOutputs:
         is_global=True,
     )
     upgraded: str = parameter("Pods of the upgraded servers in upgrade order, separated by commas.", is_global=True)
-    write_downtime_seconds: float | None = parameter(
-        "Longest time without an acknowledged write, in seconds. Empty if it was not measured.", is_global=True
-    )
-    lost_writes: int | None = parameter(
-        "Number of acknowledged writes that are missing on a member. Empty if it was not measured.", is_global=True
-    )
-    in_doubt_writes: int | None = parameter("Number of writes whose outcome is unknown to the client.", is_global=True)
+    write_downtime_seconds: float | None = measured_output("write_downtime_seconds")
+    lost_writes: int | None = measured_output("lost_writes")
+    in_doubt_writes: int | None = measured_output("in_doubt_writes")
     new_primary: str = parameter("Pod of the primary at the end of the run.", is_global=True)
     summary: str = parameter("Summary of the upgrade.", is_global=True)
     git_change: str = parameter(gitops.OUTPUT_HELP, is_global=True, default="")
@@ -150,14 +147,7 @@ def check_upgrade(
     if is_resumed(resource, workflow):
         return CheckUpgradeOutputs(False, True, "resuming an interrupted run")
     plan, _ = preflight(kube, cluster, root_credentials(kube, resource), request, _backups(request), workflow)
-    for finding in plan.findings:
-        log(
-            "obstacle-found",
-            name=finding.name,
-            seen=finding.seen,
-            means=finding.means,
-            accepted=finding.name in request.accepted,
-        )
+    log_obstacles(plan.findings, request.accepted)
     summary = plan.describe(dry_run=dry_run)
     # Ask the user to update the version in Git only if the run ends here, after a dry run or a refusal.
     # A real upgrade asks for the Git update later, because Git must not change if the pre-upgrade backup fails.
@@ -175,13 +165,7 @@ def check_upgrade(
 @age_option
 @accept_option
 @measure_option
-@option(
-    "--member-timeout-seconds",
-    type=click.IntRange(0, 7200),
-    default=0,
-    help="Timeout in seconds for one member to shut down, start and catch up. 0 means the pod's grace period "
-    "plus 600 s.",
-)
+@member_timeout_option()
 @allow_restart_outage
 @sync_option
 def upgrade_cluster(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -17,15 +18,15 @@ from steps.backups.dumps.stored_columns import zoned_columns
 from steps.backups.loading.load import release_of
 from steps.backups.loading.primary import wait_for_primary
 from steps.backups.loading.rows import Target
-from steps.backups.scratch.records import CHECKS, ORDER, DataResult, VerificationRequest, dump_record, load_record, now
+from steps.backups.scratch.records import CHECKS, DataResult, VerificationRequest, load_record, now
 from steps.clients.mysql.connection import query
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.credentials import root_credentials
-from steps.core.declare import artifact, input_file, option, outputs_folder, step
+from steps.core.declare import artifact, step
 from steps.core.log import log
-from steps.core.parameters import NAMESPACE_NAME
 from steps.runbooks.verify_backup.content import compare_names, compare_tables
+from steps.runbooks.verify_backup.handover import namespace_option, request_file, save_record
 from steps.runbooks.verify_backup.physical import check_clone
 from steps.runbooks.verify_backup.prepare import moment_of
 from steps.runbooks.verify_backup.queries import run_queries
@@ -37,23 +38,18 @@ class VerifyChecksOutputs:
 
 
 @step("verify-checks")
-@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the scratch cluster.")
-@input_file("--order", ORDER, "The verification request written by verify-prepare.")
+@namespace_option
+@request_file
 def verify_checks(namespace: str, order: Path) -> VerifyChecksOutputs:
     """Compare the restored data with the backup, check every table, and run the user-defined queries."""
     request = load_record(VerificationRequest, order)
     kube = client.connect(namespace)
     credentials = root_credentials(kube, kube.cluster(request.scratch))
-    bucket = Bucket.from_environment(connections=request.parallel + 8)
-    try:
+    with closing(Bucket.from_environment(connections=request.parallel + 8)) as bucket:
         target = Target(wait_for_primary(kube, request.scratch, credentials), credentials)
         with read_lease(bucket, request.backup, request.run, lingers=True):
             result = check_data(request, S3Source(bucket, backup_prefix(request.backup)), target)
-    finally:
-        bucket.close()
-    path = outputs_folder() / CHECKS
-    path.write_bytes(dump_record(result))
-    return VerifyChecksOutputs(path)
+    return VerifyChecksOutputs(save_record(CHECKS, result))
 
 
 def check_data(order: VerificationRequest, source: Source, target: Target) -> DataResult:

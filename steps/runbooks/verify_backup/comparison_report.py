@@ -65,8 +65,8 @@ def summarize(order: VerificationRequest, replay: ReplayResult | None) -> Compar
     return ComparisonSummary("equal", f"The recovered copy equals {found.server}: {counts}.", found)
 
 
-def _obstacle(order: VerificationRequest, replay: ReplayResult | None) -> str:
-    if not order.binlogs:
+def _obstacle(request: VerificationRequest, replay: ReplayResult | None) -> str:
+    if not request.binlogs:
         return 'The cluster has no binlog archive. Label it tiphys.dev/binlogs: "on", and verify a later backup'
     if replay is None:
         return "The verification ended before the replay was finished"

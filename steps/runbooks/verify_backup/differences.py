@@ -69,11 +69,11 @@ def _compare_definition(name: ObjectName, source: Inventory, copy: Inventory, fo
     exception = ""
     if name.kind == "table":
         old, new = [_expected_table(name, source, copy, found)], [_without_added_key(name, source, copy, found)]
-        order, copy_order = source.tables[name].triggers, copy.tables[name].triggers
-        if order != copy_order and sorted(order) == sorted(copy_order):
+        request, copy_order = source.tables[name].triggers, copy.tables[name].triggers
+        if request != copy_order and sorted(request) == sorted(copy_order):
             detail = (
                 f"runs its triggers in the order {', '.join(copy_order)}, but {ON_SOURCE} the order is "
-                f"{', '.join(order)}"
+                f"{', '.join(request)}"
             )
             found.differences.append(Difference(name.kind, str(name), detail))
     elif name.kind == "event":

@@ -7,6 +7,7 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -15,17 +16,16 @@ from steps.backups.catalog.manifest import MANIFEST, File, Manifest
 from steps.backups.dumps.layout import backup_prefix
 from steps.backups.scratch.records import (
     OBJECTS,
-    ORDER,
     Damage,
     ObjectsResult,
     VerificationRequest,
-    dump_record,
     load_record,
 )
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.download import ObjectStream
-from steps.core.declare import artifact, input_file, outputs_folder, parameter, step
+from steps.core.declare import artifact, parameter, step
 from steps.core.log import Progress, log
+from steps.runbooks.verify_backup.handover import request_file, save_record
 
 READ_BYTES = 1024 * 1024
 """Size of each read, in bytes. Every object that is being read uses one buffer of this size."""
@@ -38,22 +38,20 @@ class VerifyObjectsOutputs:
 
 
 @step("verify-objects")
-@input_file("--order", ORDER, "The verification request written by verify-prepare.")
+@request_file
 def verify_objects(order: Path) -> VerifyObjectsOutputs:
     """Read every file of the backup and compare it with tiphys.json. No MySQL server is needed."""
     request = load_record(VerificationRequest, order)
-    path = outputs_folder() / OBJECTS
     if request.problem:
         result = ObjectsResult(0, 0, 0.0, (Damage(MANIFEST, request.problem),))
     else:
-        bucket = Bucket.from_environment(connections=request.parallel + 4)
-        try:
-            with read_lease(bucket, request.backup, request.run, lingers=True):
-                manifest = Manifest.parse(bucket.get(backup_prefix(request.backup) + MANIFEST), physical=True)
-                result = check_objects(bucket, backup_prefix(request.backup), manifest, request.parallel)
-        finally:
-            bucket.close()
-    path.write_bytes(dump_record(result))
+        with (
+            closing(Bucket.from_environment(connections=request.parallel + 4)) as bucket,
+            read_lease(bucket, request.backup, request.run, lingers=True),
+        ):
+            manifest = Manifest.parse(bucket.get(backup_prefix(request.backup) + MANIFEST), physical=True)
+            result = check_objects(bucket, backup_prefix(request.backup), manifest, request.parallel)
+    path = save_record(OBJECTS, result)
     for damage in result.damaged:
         log("file-damaged", file=damage.what, why=damage.why)
     log("objects-checked", files=result.files, bytes=result.bytes, damaged=len(result.damaged), seconds=result.seconds)

@@ -49,19 +49,19 @@ def render(result: Result) -> str:
 
 
 def context(result: Result) -> dict[str, Any]:
-    order, checks = result.order, result.checks
+    request, checks = result.order, result.checks
     kinds = checks.kinds if checks else ()
     tables = sorted(checks.tables if checks else (), key=lambda table: (not table.bad, -table.rows, table.name))
     return {
         "verdict": result.outcome.value,
         "mark": MARKS[result.outcome],
         "sentence": result.sentence,
-        "program": order.program,
+        "program": request.program,
         "tiles": tiles(result),
         "result": result,
-        "order": order,
+        "order": request,
         "rows": rows(result),
-        "is_physical": order.is_physical,
+        "is_physical": request.is_physical,
         "answers": [
             (answer, format_expectation(answer.written or answer.expect))
             for answer in (checks.answers if checks else ())
@@ -84,16 +84,16 @@ def context(result: Result) -> dict[str, Any]:
 
 def tiles(result: Result) -> list[Tile]:
     """Return the summary figures for the top of the page."""
-    order, objects, checks = result.order, result.objects, result.checks
+    request, objects, checks = result.order, result.objects, result.checks
     summary = comparison_tiles(result.comparison)
-    if order.mode == "full":
-        budget = f"budget {format_duration(order.max_rto)}" if order.max_rto is not None else "no budget is set"
+    if request.mode == "full":
+        budget = f"budget {format_duration(request.max_rto)}" if request.max_rto is not None else "no budget is set"
         if result.rto_seconds is None:
             reason = "the data never became usable" if result.scratch else "the backup was not restored"
             summary.append(Tile("Time to restore (RTO)", "?", reason))
         else:
-            over = order.max_rto is not None and result.rto_seconds > order.max_rto
-            tone = "bad" if over else "good" if order.max_rto is not None else ""
+            over = request.max_rto is not None and result.rto_seconds > request.max_rto
+            tone = "bad" if over else "good" if request.max_rto is not None else ""
             summary.append(Tile("Time to restore (RTO)", format_duration(result.rto_seconds), budget, tone))
     age_title = "Age of the data (RPO)"
     if (replay := result.replay) and replay.problem:
@@ -105,11 +105,11 @@ def tiles(result: Result) -> list[Tile]:
         age_title = "Age of the backup"
         value = format_duration(replay.rpo_seconds) if replay.rpo_seconds else "0 s"
         summary.append(Tile("Writes at risk (RPO)", value, "not yet in the binlog archive"))
-    if order.moment:
-        budget = f"budget {format_duration(order.max_age)}" if order.max_age is not None else "no budget is set"
-        over = order.max_age is not None and order.age_seconds > order.max_age
-        tone = "bad" if over else "good" if order.max_age is not None else ""
-        summary.append(Tile(age_title, format_duration(order.age_seconds), budget, tone))
+    if request.moment:
+        budget = f"budget {format_duration(request.max_age)}" if request.max_age is not None else "no budget is set"
+        over = request.max_age is not None and request.age_seconds > request.max_age
+        tone = "bad" if over else "good" if request.max_age is not None else ""
+        summary.append(Tile(age_title, format_duration(request.age_seconds), budget, tone))
     if objects:
         intact = objects.files - len(objects.damaged)
         value = f"{intact:,} of {objects.files:,}" if objects.damaged else f"{objects.files:,}"
@@ -120,14 +120,14 @@ def tiles(result: Result) -> list[Tile]:
         count = len(checks.tables)
         value = f"{count - len(bad):,} of {count:,}" if bad else f"{count:,}"
         note = f"{sum(table.rows for table in checks.tables):,} rows"
-        title = "Intact tables" if order.is_physical else "Matching tables"
+        title = "Intact tables" if request.is_physical else "Matching tables"
         summary.append(Tile(title, value, note, "bad" if bad else "good"))
         chunks = sum(table.chunks for table in checks.tables)
         same = sum(table.same for table in checks.tables)
         uncompared = sum(table.uncompared for table in checks.tables)
         note = "only row counts were compared for the rest" if uncompared else "compared byte by byte"
         value = f"{same:,} of {chunks:,}" if same < chunks else f"{chunks:,}"
-        if not order.is_physical:
+        if not request.is_physical:
             tone = "bad" if same + uncompared < chunks else "" if uncompared else "good"
             summary.append(Tile("Matching chunks", value, note, tone))
         wrong = sum(bool(answer.bad) for answer in checks.answers)
@@ -176,18 +176,18 @@ def equal_chunks(table: TableResult) -> str:
 
 def facts(result: Result) -> dict[str, str]:
     """Return the backup's properties for the details section."""
-    order = result.order
-    found = {"name": order.backup, "location": order.place}
-    if order.moment:
+    request = result.order
+    found = {"name": request.backup, "location": request.place}
+    if request.moment:
         found |= {
-            "snapshot time": order.moment[:19].replace("T", " ") + " UTC",
-            "rows": "not counted" if order.rows is None else f"{order.rows:,}",
-            "tables": "not counted" if order.is_physical else f"{order.tables:,}",
-            "files": f"{order.files:,}",
-            "bytes": format_bytes(order.bytes),
-            "server version": order.server_version,
-            "made by": order.method,
-            "encrypted": "yes" if order.encrypted else "no",
+            "snapshot time": request.moment[:19].replace("T", " ") + " UTC",
+            "rows": "not counted" if request.rows is None else f"{request.rows:,}",
+            "tables": "not counted" if request.is_physical else f"{request.tables:,}",
+            "files": f"{request.files:,}",
+            "bytes": format_bytes(request.bytes),
+            "server version": request.server_version,
+            "made by": request.method,
+            "encrypted": "yes" if request.encrypted else "no",
         }
     if result.scratch:
         servers = counted(result.scratch.servers, "server")
@@ -197,25 +197,25 @@ def facts(result: Result) -> dict[str, str]:
 
 def parameters(result: Result) -> dict[str, str]:
     """Return the run's parameters, formatted for display."""
-    order = result.order
+    request = result.order
     return {
-        "mode": order.mode,
-        "servers": str(order.servers),
-        "parallel": str(order.parallel),
-        "max-rto": "none" if order.max_rto is None else format_duration(order.max_rto),
-        "max-age": "none" if order.max_age is None else format_duration(order.max_age),
-        "queries": order.queries_from or "none",
-        "query-seconds": f"{order.query_seconds:g}",
-        "timeout-seconds": f"{order.timeout_seconds:g}",
-        "compare": order.compare,
-        "compare-server": order.compare_server or "default",
-        "rate-limit": f"{order.rate_limit:g} MB/s" if order.rate_limit else "none",
+        "mode": request.mode,
+        "servers": str(request.servers),
+        "parallel": str(request.parallel),
+        "max-rto": "none" if request.max_rto is None else format_duration(request.max_rto),
+        "max-age": "none" if request.max_age is None else format_duration(request.max_age),
+        "queries": request.queries_from or "none",
+        "query-seconds": f"{request.query_seconds:g}",
+        "timeout-seconds": f"{request.timeout_seconds:g}",
+        "compare": request.compare,
+        "compare-server": request.compare_server or "default",
+        "rate-limit": f"{request.rate_limit:g} MB/s" if request.rate_limit else "none",
     }
 
 
 def limits(result: Result) -> list[str]:
     """Return the limitations of this verification, as sentences."""
-    order = result.order
+    request = result.order
     compared = result.comparison
     if compared.ran:
         found = [
@@ -224,10 +224,10 @@ def limits(result: Result) -> list[str]:
         found.append(NOT_COMPARED)
     else:
         found = [compared.detail]
-    if order.mode == "full":
+    if request.mode == "full":
         found += [
             (
-                f"The time to restore was measured on a scratch cluster of {counted(order.servers, 'server')} "
+                f"The time to restore was measured on a scratch cluster of {counted(request.servers, 'server')} "
                 "under the load at that time. It covers the period from the API "
                 "call to the end of the restore step, including pod startup. A cluster with more servers takes "
                 "longer, because each needs a copy of the data."
@@ -294,17 +294,17 @@ def to_json(result: Result) -> dict[str, Any]:
 
 def to_xml(result: Result) -> bytes:
     """Return report.xml, with one JUnit test case per check. Checks that did not run are marked as skipped."""
-    order, objects, checks, restoration = result.order, result.objects, result.checks, result.restoration
+    request, objects, checks, restoration = result.order, result.objects, result.checks, result.restoration
     total = sum(phase.seconds for phase in result.phases) + (objects.seconds if objects else 0.0)
-    suite = Suite(f"verify-backup.{order.cluster}", order.started_at, total)
+    suite = Suite(f"verify-backup.{request.cluster}", request.started_at, total)
     unreached = "" if result.outcome is Outcome.PASS else result.sentence
 
     def case(title: str, seconds: float, bad: str, skipped: bool = False) -> None:
         suite.case(title, seconds, bad, type=result.outcome.value, skipped=unreached if skipped else "")
 
-    damaged = "; ".join(map(str, objects.damaged)) if objects else order.problem
+    damaged = "; ".join(map(str, objects.damaged)) if objects else request.problem
     case(f"every file of {MANIFEST} is as written", objects.seconds if objects else 0.0, damaged, objects is None)
-    if order.mode == "full":
+    if request.mode == "full":
         loaded = next((phase.seconds for phase in result.phases if phase.key == "loaded"), 0.0)
         case("the backup restores", loaded, restoration.error if restoration else "", restoration is None)
         for table in checks.tables if checks else ():
@@ -319,21 +319,23 @@ def to_xml(result: Result) -> bytes:
             )
         if checks is None:
             case("the restored data is the backup's", 0.0, "", True)
-        if order.binlogs:
+        if request.binlogs:
             replay = result.replay or ReplayResult()
             tried = replay.problem or replay.transactions is not None
             skipped = "" if tried else " ".join(replay.notes) or unreached
             problem = " ".join(replay_problems(replay))
             suite.case("the binlog archive replays", replay.seconds, problem, type="FAIL", skipped=skipped)
         add_comparison_cases(suite, result.comparison)
-        if order.max_rto is not None:
+        if request.max_rto is not None:
             rto = result.rto_seconds
-            over = f"{rto:.3f} s, the budget is {order.max_rto:g} s" if rto is not None and rto > order.max_rto else ""
-            case(f"the data is usable within {order.max_rto:g} s", rto or 0.0, over, rto is None)
-    if order.max_age is not None:
-        too_old = f"{order.age_seconds:.0f} s, the budget is {order.max_age:g} s"
-        too_old = too_old if order.age_seconds > order.max_age else ""
-        case(f"what the backup holds is at most {order.max_age:g} s old", 0.0, too_old, not order.moment)
+            over = (
+                f"{rto:.3f} s, the budget is {request.max_rto:g} s" if rto is not None and rto > request.max_rto else ""
+            )
+            case(f"the data is usable within {request.max_rto:g} s", rto or 0.0, over, rto is None)
+    if request.max_age is not None:
+        too_old = f"{request.age_seconds:.0f} s, the budget is {request.max_age:g} s"
+        too_old = too_old if request.age_seconds > request.max_age else ""
+        case(f"what the backup holds is at most {request.max_age:g} s old", 0.0, too_old, not request.moment)
     if result.outcome in (Outcome.INVALID, Outcome.ABORTED):
         suite.case("the verification came to its end", 0.0, result.sentence, type=result.outcome.value, kind="error")
     return suite.to_xml()

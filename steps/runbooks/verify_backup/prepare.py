@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import re
+from contextlib import closing
 from dataclasses import dataclass, replace
 from datetime import datetime
 from importlib.metadata import version
@@ -21,19 +22,20 @@ from steps.backups.catalog.manifest import FORMAT, MANIFEST, Manifest, is_physic
 from steps.backups.dumps.layout import InvalidDump, loads
 from steps.backups.encryption import Cipher, DecryptionError, Keyring
 from steps.backups.scratch.cluster import scratch_name
-from steps.backups.scratch.records import ORDER, UserQuery, VerificationRequest, dump_record, now, seconds_between
+from steps.backups.scratch.records import ORDER, UserQuery, VerificationRequest, now, seconds_between
 from steps.backups.scratch.spec import stored_spec
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
-from steps.core.declare import artifact, option, outputs_folder, parameter, step, target_options
+from steps.core.declare import artifact, option, parameter, step, target_options
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.runbooks.verify_backup import queries as verify_queries
 from steps.runbooks.verify_backup.expectations import DURATION, parse_duration
+from steps.runbooks.verify_backup.handover import save_record
 
 RPO_HELP = (
     "Seconds of writes that a recovery would lose: the age of the oldest transaction that the binlog archive lacks "
@@ -138,8 +140,7 @@ def verify_prepare(
     budgets = [None if text is None else parse_duration(text) for text in (max_rto, max_age)]
     queries_from, user_queries = ("", []) if mode == "objects" else read_queries(kube, cluster, queries)
     run = os.environ.get("TIPHYS_WORKFLOW") or f"by-hand-{os.getpid()}"
-    bucket = Bucket.from_environment(connections=4)
-    try:
+    with closing(Bucket.from_environment(connections=4)) as bucket:
         source = find_backup(bucket, backup, cluster, namespace, physical=True)
         name = source.prefix.rstrip("/").rpartition("/")[2]
         order = VerificationRequest(
@@ -170,8 +171,6 @@ def verify_prepare(
             order = with_manifest(
                 order, read_manifest(bucket, source.prefix + MANIFEST, name, locked=mode == "objects")
             )
-    finally:
-        bucket.close()
     log(
         "verification-started",
         backup=order.backup,
@@ -182,8 +181,7 @@ def verify_prepare(
         queries=len(order.questions),
         problem=order.problem,
     )
-    path = outputs_folder() / ORDER
-    path.write_bytes(dump_record(order))
+    path = save_record(ORDER, order)
     age = order.age_seconds if order.moment else None
     return VerifyPrepareOutputs(order.backup, age, mode == "full" and not order.problem, path)
 

@@ -22,7 +22,7 @@ from steps.backups.dumps.layout import backup_prefix
 from steps.backups.loading.primary import wait_for_primary
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding.baseline import as_cloned, read_baseline
-from steps.backups.scratch.records import ORDER, REPLAY, ReplayResult, VerificationRequest, dump_record, load_record
+from steps.backups.scratch.records import REPLAY, ReplayResult, VerificationRequest, load_record
 from steps.backups.scratch.recovery import ScratchRecovery
 from steps.clients.mysql.binlog.stream import follow
 from steps.clients.mysql.connection import Credentials
@@ -32,11 +32,11 @@ from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.topology import server_addresses
-from steps.core.declare import artifact, input_file, option, outputs_folder, step
+from steps.core.declare import artifact, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
-from steps.core.parameters import NAMESPACE_NAME
 from steps.runbooks.verify_backup.compare import CompareOptions, LiveCluster, SourceComparison, wait_for_archive
+from steps.runbooks.verify_backup.handover import namespace_option, request_file, save_record
 
 
 @dataclass(frozen=True)
@@ -45,8 +45,8 @@ class VerifyReplayOutputs:
 
 
 @step("verify-replay")
-@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the scratch cluster.")
-@input_file("--order", ORDER, "The verification request written by verify-prepare.")
+@namespace_option
+@request_file
 def verify_replay(namespace: str, order: Path) -> VerifyReplayOutputs:
     """Replay the binlog archive on the restored backup. A failed replay is reported without failing this step."""
     request = load_record(VerificationRequest, order)
@@ -63,9 +63,7 @@ def verify_replay(namespace: str, order: Path) -> VerifyReplayOutputs:
     log("archive-verified", transactions=found.transactions, rpo_seconds=found.rpo_seconds, problem=found.problem)
     if result := found.comparison:
         log("source-compared", tables=result.tables, differences=len(result.differences), reason=result.reason)
-    path = outputs_folder() / REPLAY
-    path.write_bytes(dump_record(found))
-    return VerifyReplayOutputs(path)
+    return VerifyReplayOutputs(save_record(REPLAY, found))
 
 
 def _live_cluster(kube: Kube, name: str) -> tuple[Mapping[str, str], Credentials]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, TypeVar
@@ -32,7 +33,7 @@ from steps.core.declare import artifact, option, outputs_folder, parameter, step
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
 from steps.core.report.verdict import ERRORS, Outcome
-from steps.runbooks.verify_backup import page as verify_page
+from steps.runbooks.verify_backup import page
 from steps.runbooks.verify_backup.prepare import RPO_HELP
 from steps.runbooks.verify_backup.verdict import Result, judge
 
@@ -63,14 +64,11 @@ class VerifyReportOutputs:
 @step("verify-report")
 def verify_report() -> VerifyReportOutputs:
     """Decide the verdict from the results of the earlier steps, write the report, and store the verdict in S3."""
-    bucket = Bucket.from_environment(connections=2)
-    try:
+    with closing(Bucket.from_environment(connections=2)) as bucket:
         run_folder = os.environ.get("TIPHYS_ARTIFACT_FOLDER", "")
         result = read_result(bucket, run_folder, stopped=False)
         assert result is not None, "verify-prepare always writes the request"
         reported = publish(bucket, run_folder, result, outputs_folder())
-    finally:
-        bucket.close()
     if error := ERRORS.get(result.outcome):
         raise error(f"{result.outcome}: {' '.join(result.problems)}", outputs=reported)
     return reported
@@ -84,11 +82,8 @@ def verify_late_report(namespace: str, workflow: str) -> VerifyReportOutputs:
     kube = client.connect(namespace)
     runs = kube.all("workflows", fields=f"metadata.name={workflow}")
     stopped = any((run.get("spec") or {}).get("shutdown") for run in runs if run["metadata"]["name"] == workflow)
-    bucket = Bucket.from_environment(connections=2)
-    try:
+    with closing(Bucket.from_environment(connections=2)) as bucket:
         return late_report(bucket, os.environ.get("TIPHYS_ARTIFACT_FOLDER", ""), outputs_folder(), stopped=stopped)
-    finally:
-        bucket.close()
 
 
 def late_report(bucket: Bucket, place: str, folder: Path, *, stopped: bool) -> VerifyReportOutputs:
@@ -122,11 +117,11 @@ def read_result(bucket: Bucket, place: str, *, stopped: bool) -> Result | None:
     def record(kind: type[T], name: str) -> T | None:
         return parse_record(kind, bucket.get(f"{place}/{name}"), name) if f"{place}/{name}" in keys else None
 
-    order = record(VerificationRequest, ORDER)
-    if order is None:
+    request = record(VerificationRequest, ORDER)
+    if request is None:
         return None
     return judge(
-        order,
+        request,
         record(ObjectsResult, OBJECTS),
         record(ScratchTimes, SCRATCH),
         record(RestoreResult, RESTORATION),
@@ -143,9 +138,9 @@ def publish(bucket: Bucket, place: str, result: Result, folder: Path) -> VerifyR
     An INVALID or ABORTED verdict is not stored, because it would hide the verdict of an earlier run.
     """
     html, json_path, xml = folder / HTML, folder / JSON, folder / XML
-    html.write_text(verify_page.render(result))
-    json_path.write_text(json.dumps(verify_page.to_json(result), indent=1, default=str) + "\n")
-    xml.write_bytes(verify_page.to_xml(result))
+    html.write_text(page.render(result))
+    json_path.write_text(json.dumps(page.to_json(result), indent=1, default=str) + "\n")
+    xml.write_bytes(page.to_xml(result))
     report = f"{place}/{HTML}" if place else str(html)
     log("verdict-reached", verdict=result.outcome, sentence=result.sentence, problems=result.problems)
     if result.outcome in (Outcome.PASS, Outcome.FAIL):

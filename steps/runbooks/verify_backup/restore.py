@@ -8,19 +8,17 @@ from pathlib import Path
 from steps.backups.physical.seeding.seed import NotStarted
 from steps.backups.scratch.load import provide_server
 from steps.backups.scratch.records import (
-    ORDER,
     RESTORATION,
     RestoreResult,
     VerificationRequest,
-    dump_record,
     load_record,
     now,
 )
 from steps.cluster import client
-from steps.core.declare import artifact, input_file, option, outputs_folder, parameter, step
+from steps.core.declare import artifact, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.log import log
-from steps.core.parameters import NAMESPACE_NAME
+from steps.runbooks.verify_backup.handover import namespace_option, request_file, save_record
 
 
 @dataclass(frozen=True)
@@ -31,8 +29,8 @@ class VerifyRestoreOutputs:
 
 
 @step("verify-restore")
-@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the scratch cluster.")
-@input_file("--order", ORDER, "The verification request written by verify-prepare.")
+@namespace_option
+@request_file
 def verify_restore(namespace: str, order: Path) -> VerifyRestoreOutputs:
     """Restore the backup into the scratch cluster. A failed restore is reported without failing this step."""
     request = load_record(VerificationRequest, order)
@@ -44,6 +42,5 @@ def verify_restore(namespace: str, order: Path) -> VerifyRestoreOutputs:
     except StepError as error:
         failure, refused = str(error), isinstance(error, (Refused, BadParameters, NotStarted))
         log("restore-failed", error=type(error).__name__, message=failure)
-    path = outputs_folder() / RESTORATION
-    path.write_bytes(dump_record(RestoreResult(started, now(), rows, failure, refused)))
+    path = save_record(RESTORATION, RestoreResult(started, now(), rows, failure, refused))
     return VerifyRestoreOutputs(not failure, request.binlogs and not failure, path)

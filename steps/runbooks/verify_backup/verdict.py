@@ -216,23 +216,23 @@ def _answers_in_short(checks: DataResult | None) -> list[str]:
     return [message] if wrong else []
 
 
-def _over_budget(order: VerificationRequest, rto: float | None) -> list[str]:
+def _over_budget(request: VerificationRequest, rto: float | None) -> list[str]:
     found = []
-    if order.max_rto is not None and rto is not None and rto > order.max_rto:
+    if request.max_rto is not None and rto is not None and rto > request.max_rto:
         found.append(
-            f"The data was usable after {format_duration(rto)}, but the budget is {format_duration(order.max_rto)} "
+            f"The data was usable after {format_duration(rto)}, but the budget is {format_duration(request.max_rto)} "
             "(max-rto)."
         )
-    if order.max_age is not None and order.moment and order.age_seconds > order.max_age:
+    if request.max_age is not None and request.moment and request.age_seconds > request.max_age:
         found.append(
-            f"The data in the backup was {format_duration(order.age_seconds)} old, but the budget is "
-            f"{format_duration(order.max_age)} (max-age). A newer backup is needed."
+            f"The data in the backup was {format_duration(request.age_seconds)} old, but the budget is "
+            f"{format_duration(request.max_age)} (max-age). A newer backup is needed."
         )
     return found
 
 
 def _unfinished(
-    order: VerificationRequest,
+    request: VerificationRequest,
     objects: ObjectsResult | None,
     scratch: ScratchTimes | None,
     restoration: RestoreResult | None,
@@ -241,10 +241,10 @@ def _unfinished(
     """Describe the first verification stage that did not finish, or return "" if all of them did."""
     if objects is None:
         return "not all files of the backup were read"
-    if order.mode == "objects":
+    if request.mode == "objects":
         return ""
     if scratch is None:
-        return f"the scratch cluster {order.scratch} did not become ready"
+        return f"the scratch cluster {request.scratch} did not become ready"
     if restoration is None:
         return "the restore did not finish"
     if restoration.refused:
@@ -279,7 +279,7 @@ def timing(
     return seconds_between(scratch.requested_at, restoration.ended_at), tuple(phases)
 
 
-def _passed_checks(order: VerificationRequest, objects: ObjectsResult | None, checks: DataResult | None) -> list[str]:
+def _passed_checks(request: VerificationRequest, objects: ObjectsResult | None, checks: DataResult | None) -> list[str]:
     found = []
     if objects and not objects.damaged:
         found.append(
@@ -301,7 +301,7 @@ def _passed_checks(order: VerificationRequest, objects: ObjectsResult | None, ch
         found.append(f"All objects were restored: {counted or 'none were in the backup'}.")
     if checks and checks.answers and not any(answer.bad for answer in checks.answers):
         found.append(
-            f"All {len(checks.answers)} queries in ConfigMap {order.queries_from} returned the expected result."
+            f"All {len(checks.answers)} queries in ConfigMap {request.queries_from} returned the expected result."
         )
     return found
 
@@ -331,45 +331,45 @@ def format_count(kind: ObjectCounts) -> str:
     return f"{kind.found} {kind.kind.removesuffix('s') if kind.found == 1 else kind.kind}"
 
 
-def _remarks(order: VerificationRequest, objects: ObjectsResult | None, checks: DataResult | None) -> list[str]:
+def _remarks(request: VerificationRequest, objects: ObjectsResult | None, checks: DataResult | None) -> list[str]:
     """Return remarks that do not affect the verdict."""
     found = []
     if checks and (unknown := [table.name for table in checks.tables if table.uncompared]):
         found.append(
             "For these tables, only row counts were compared, because the backup does not record which rows each "
-            f"chunk contains ({'another tool wrote it' if order.method == 'operator' else 'no primary key'}): "
+            f"chunk contains ({'another tool wrote it' if request.method == 'operator' else 'no primary key'}): "
             f"{join_names(unknown)}."
         )
     found += checks.notes if checks else ()
-    if order.keyless and checks:
+    if request.keyless and checks:
         found.append(
             f"Tables without a primary key, restored with an invisible one (invisible-key=true): "
-            f"{join_names(list(order.keyless))}."
+            f"{join_names(list(request.keyless))}."
         )
     if objects and objects.strangers:
         found.append(
             f"Files in the backup's folder that its manifest does not list: {join_names(list(objects.strangers))}."
         )
-    if order.mode == "full" and not order.questions:
+    if request.mode == "full" and not request.questions:
         found.append(
             "No user-defined queries were run. To check the data itself, create a ConfigMap "
-            f"{order.cluster}-verify-queries (docs/backups.md#your-own-queries)."
+            f"{request.cluster}-verify-queries (docs/backups.md#your-own-queries)."
         )
-    if order.mode == "objects":
+    if request.mode == "objects":
         found.append(
             "Only the backup's files were read (mode=objects), so this run does not show whether it can be restored."
         )
     return found
 
 
-def _sentence(order: VerificationRequest, outcome: Outcome, first: str, rto: float | None) -> str:
+def _sentence(request: VerificationRequest, outcome: Outcome, first: str, rto: float | None) -> str:
     match outcome:
-        case Outcome.PASS if order.mode == "objects":
-            return f"All files of {order.backup} are intact"
+        case Outcome.PASS if request.mode == "objects":
+            return f"All files of {request.backup} are intact"
         case Outcome.PASS:
-            rows = f"{order.rows:,} rows" if order.rows is not None else "its rows"
-            return f"{order.backup} restores: {rows} were usable after {format_duration(rto or 0.0)}"
+            rows = f"{request.rows:,} rows" if request.rows is not None else "its rows"
+            return f"{request.backup} restores: {rows} were usable after {format_duration(rto or 0.0)}"
         case Outcome.FAIL:
-            return f"{order.backup} fails: {first.removesuffix('.')}"
+            return f"{request.backup} fails: {first.removesuffix('.')}"
         case _:
-            return f"{order.backup} was not verified: {first}"
+            return f"{request.backup} was not verified: {first}"

@@ -34,8 +34,7 @@ from steps.core.log import log
 from steps.runbooks.backup.operator import files as operator_files
 from steps.runbooks.backup.operator import job as operator_job
 from steps.runbooks.backup.operator import manifest as operator_manifest
-from steps.runbooks.backup.operator.job import JobFailed, Timeouts
-from steps.runbooks.backup.operator.locks import protect_members
+from steps.runbooks.backup.operator.job import JobFailed, Timeouts, protect_members
 from steps.runbooks.backup.operator.manifest import Origin
 
 

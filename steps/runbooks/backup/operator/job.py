@@ -1,5 +1,7 @@
 """Waits for the operator's dump Job to finish, allowing one retry if the first attempt fails.
 
+MySQL Shell holds its locks until the dump ends, so this module also keeps them from blocking a member.
+
 The Job has the same name as its MySQLBackup and no `backoffLimit`, so Kubernetes starts up to six more pods, the first
 after 10 s (`backup_objects.py` in operator 9.1.0-2.2.2; `job_controller.go` in Kubernetes).
 """
@@ -7,15 +9,20 @@ after 10 s (`backup_objects.py` in operator 9.1.0-2.2.2; `job_controller.go` in 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 
+from steps.backups.dumping.primary_lock import block_ddl
+from steps.backups.dumping.snapshot import LOCK_TIMEOUT_SECONDS
+from steps.backups.dumping.watchdog import watch_snapshot
 from steps.backups.dumps.mysqlbackup import MySQLBackupStatus
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import BACKUPS, Kube
+from steps.cluster.topology import Topology
 from steps.core import polling
 from steps.core.errors import StepError, TimedOut
 from steps.core.log import log
@@ -23,6 +30,17 @@ from steps.runbooks.backup.operator.files import bytes_written, is_finished, rem
 
 POD_EXIT_SECONDS = 8.0
 """Timeout for a pod to exit after it reports a failure. It is shorter than the Job's 10 s retry delay."""
+
+# The Job logs in with the operator's own account (backup_main.py), so its sessions are identified by the address of the
+# one that locks the server. Background threads inherit the user and address of the session that started them.
+_DUMP_SESSIONS = """
+SELECT processlist_id, processlist_user FROM performance_schema.threads
+WHERE name = 'thread/sql/one_connection' AND processlist_id AND (processlist_user, processlist_host) IN (
+  SELECT processlist_user, processlist_host FROM performance_schema.threads
+  WHERE processlist_info LIKE 'FLUSH %TABLES%' OR thread_id IN (
+    SELECT owner_thread_id FROM performance_schema.metadata_locks
+    WHERE object_type = 'BACKUP LOCK' AND lock_type = 'SHARED'))
+"""
 
 
 @dataclass(frozen=True)
@@ -171,3 +189,31 @@ def delete_mysqlbackup(kube: Kube, name: str, patience: Timeouts) -> None:
         after_seconds=patience.end,
         meaning="the Job may write more files; run prune-backups later",
     )
+
+
+@contextmanager
+def protect_members(
+    topology: Topology, credentials: Credentials, operator_accounts: Collection[str]
+) -> Iterator[Callable[[], None]]:
+    """Make DDL wait on the primary, and watch every member, because the operator chooses which one it dumps.
+
+    Yield a function that raises `SnapshotLost` if the dump's sessions were killed.
+    """
+    assert topology.primary is not None
+
+    def sessions(connection: Connection) -> list[int]:
+        return [int(number) for number, user in query(connection, _DUMP_SESSIONS) if user in operator_accounts]
+
+    def check_all() -> None:
+        for check in checks:
+            check()
+
+    secondaries = [member for member in topology.secondaries if member.address]
+    with ExitStack() as stack:
+        if secondaries:
+            stack.enter_context(block_ddl(topology.primary, secondaries, credentials, LOCK_TIMEOUT_SECONDS))
+        checks = [
+            stack.enter_context(watch_snapshot(member.address, SERVER_PORT, credentials, member.pod, sessions))
+            for member in (topology.primary, *secondaries)
+        ]
+        yield check_all

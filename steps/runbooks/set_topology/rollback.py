@@ -17,13 +17,13 @@ def topology_undo(namespace: str, cluster: str, workflow: str) -> None:
     """Restore single-primary mode if this workflow's mode switch was time-limited or was interrupted."""
     kube = client.connect(namespace)
     resource = kube.find_cluster(cluster)
-    note = None if resource is None else multi_primary.read(resource)
-    if resource is None or note is None or note.workflow != workflow:
+    record = None if resource is None else multi_primary.read(resource)
+    if resource is None or record is None or record.workflow != workflow:
         log("undo-skipped", why="this run has not put the cluster into multi-primary mode")
-    elif not note.goes_back:
+    elif not record.goes_back:
         log(
             "undo-skipped",
             why="multi-primary mode has no lifetime; to end it, run set-topology with mode=single-primary",
         )
     else:
-        restore_single_primary(kube, resource, note)
+        restore_single_primary(kube, resource, record)

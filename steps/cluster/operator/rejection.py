@@ -22,10 +22,10 @@ def rejection_error(kube: Kube, resource: Cluster) -> ClusterRejected:
     """Return the error for an InnoDBCluster whose status is INVALID, with the operator's reason and the next step."""
     name = resource.name
     target = f"{name} -n {kube.namespace}"
-    why = _rejection_reason(kube, resource.uid) or (f"run kubectl describe innodbcluster {target} to see the reason")
+    reason = _rejection_reason(kube, resource.uid) or (f"run kubectl describe innodbcluster {target} to see the reason")
     # The cluster must be deleted, because the operator ignores spec changes until a cluster has first become ready.
     return ClusterRejected(
-        f"The operator rejected InnoDBCluster {name} and will not create its servers: {why}. Delete it with kubectl "
+        f"The operator rejected InnoDBCluster {name} and will not create its servers: {reason}. Delete it with kubectl "
         f"delete innodbcluster {target}. Then deploy it again with a different version, or upgrade the operator "
         "first. Volumes and Secrets are kept."
     )
