@@ -184,7 +184,8 @@ def _record(writer: BackupWriter, credentials: Credentials, options: PhysicalOpt
             if abandoned := donor_session.holder(control, donor_session.CLONE_LOCK):
                 donor_session.end_session(control, abandoned, options.pod)
             donor_session.take_lock(main, donor_session.CLONE_LOCK, options.pod)
-            monitor, session_id = Monitor(control, recorder, options.pod), int(main.connection_id)
+            assert main.connection_id is not None
+            monitor, session_id = Monitor(control, recorder, options.pod), main.connection_id
             running = pool.submit(recorder.run, main)
             try:
                 while wait([running], CHECK_SECONDS).not_done and not recorder.failure:

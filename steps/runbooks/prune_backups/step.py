@@ -141,7 +141,7 @@ def prune_backups(
     owners = _parse_owners(adopt)
     kube = client.connect(namespace)
     resource = kube.find_cluster(cluster)
-    declared = with_declared(kube, resource or {"metadata": {"name": cluster}}, strict=True)
+    declared = with_declared(kube, resource or Cluster({"metadata": {"name": cluster}}), strict=True)
     rules = read_rules(declared if resource or _annotation_of(declared) else None, asked)
     with closing(Bucket.from_environment(connections=32)) as bucket:
         removal_pending = any(_cluster_of(marker.split("/")[1]) == cluster for marker in bucket.keys(f"{REMOVING}/"))
