@@ -127,7 +127,7 @@ class PruneBackupsOutputs:
     "through a webhook.",
 )
 def prune_backups(
-    namespace: str, cluster: str, dry_run: bool, adopt: str | None = None, **asked: int | None
+    namespace: str, cluster: str, dry_run: bool, adopt: str | None = None, **requested: int | None
 ) -> PruneBackupsOutputs:
     """Remove a cluster's expired backups, unneeded binlogs and the remains of interrupted runs.
 
@@ -142,7 +142,7 @@ def prune_backups(
     kube = client.connect(namespace)
     resource = kube.find_cluster(cluster)
     declared = with_declared(kube, resource or Cluster({"metadata": {"name": cluster}}), strict=True)
-    rules = read_rules(declared if resource or _annotation_of(declared) else None, asked)
+    rules = read_rules(declared if resource or _annotation_of(declared) else None, requested)
     with closing(Bucket.from_environment(connections=32)) as bucket:
         removal_pending = any(_cluster_of(marker.split("/")[1]) == cluster for marker in bucket.keys(f"{REMOVING}/"))
         finish_removals(bucket, cluster, namespace, dry_run)
@@ -161,13 +161,13 @@ def prune_backups(
     return _outputs(plan, kept_after_all, binlogs, dry_run)
 
 
-def read_rules(cluster: Cluster | None, asked: dict[str, int | None]) -> RetentionRules:
+def read_rules(cluster: Cluster | None, requested: dict[str, int | None]) -> RetentionRules:
     """Return the retention rules. Parameters override the cluster's annotation, which overrides the defaults.
 
     Raises:
         BadParameters: The annotation is malformed.
     """
-    overrides = " ".join(f"{name.replace('_', '-')}={value}" for name, value in asked.items() if value is not None)
+    overrides = " ".join(f"{name.replace('_', '-')}={value}" for name, value in requested.items() if value is not None)
     return RuleSource(None if cluster is None else _annotation_of(cluster), overrides).rules()
 
 

@@ -46,18 +46,18 @@ def describe_restore(
     prepare_cluster(target, plan, accept_missing=accept_missing, dry_run=True)
     with target.session() as connection:
         check_server(connection, plan)
-        there = read_existing_objects(connection)
+        present = read_existing_objects(connection)
         if must_be_empty:
             check_empty(connection, plan, invisible_key)
-        begun = find_resumable(read_restores(connection), there, plan, "", invisible_key, replace)
-        if begun and (begun.phase not in REPLACE_PHASES or restore_state.is_swapped(begun, there)):
+        begun = find_resumable(read_restores(connection), present, plan, "", invisible_key, replace)
+        if begun and (begun.phase not in REPLACE_PHASES or restore_state.is_swapped(begun, present)):
             return [f"Resume the unfinished restore in phase {begun.phase}.", *_listed({"Finish": wanted})]
         state = begun or Restore("0" * 32, plan.place, "", plan.scope, invisible_key, None, "", "")
         if replace and plan.schemas:
-            plan_moves(connection, plan.scope, there, state.id, coverage=plan.coverage)
+            plan_moves(connection, plan.scope, present, state.id, coverage=plan.coverage)
             Swap(connection, state, plan, read_triggers(plan)).check_names(connection)
         replaced, kept = _live_objects(connection, plan)
-        has_others = there.schemas - {*NEVER_RESTORED, *(schema.name for schema in plan.schemas)}
+        has_others = present.schemas - {*NEVER_RESTORED, *(schema.name for schema in plan.schemas)}
         accounts = {("account", name) for name in missing_accounts(connection, plan) if not has_others}
     return _listed(
         {

@@ -11,7 +11,7 @@ import mysql.connector
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, session
 from steps.clients.mysql.option_file import same_value, settings_of
 from steps.cluster.changes.down_members import suspend_rollback, wait_for_members
-from steps.cluster.changes.restart_plan import START_SECONDS, server_instance
+from steps.cluster.changes.restart_plan import START_SECONDS, ServerInstance, server_instance
 from steps.cluster.client import Kube
 from steps.cluster.config import stored as cluster_config
 from steps.cluster.config.stored import StoredConfig
@@ -136,7 +136,7 @@ def _restore_members(
         raise StepError(f"{stopped} {failure}".strip())
 
 
-def _instances(kube: Kube, cluster: str) -> dict[str, Any]:
+def _instances(kube: Kube, cluster: str) -> dict[str, ServerInstance]:
     return {instance.pod: instance for instance in map(server_instance, kube.servers(cluster))}
 
 
@@ -149,7 +149,7 @@ def _on_each_member(
 ) -> dict[str, Any]:
     """Run an action on every member and return the results by pod name. Raise errors only after trying all members."""
     addresses = server_addresses(kube.servers(cluster))
-    instances = int(kube.cluster(cluster)["spec"].get("instances", 1))
+    instances = kube.cluster(cluster).server_count
     results, failures = {}, []
     for pod, saved in before.members.items():
         if not addresses.get(pod):

@@ -97,8 +97,8 @@ class Result:
                 f"The undo would change {counted(self.rows, 'row')}{f' and skip {skipped}' if self.conflicts else ''}."
             )
         if self.verdict == Verdict.NOTHING_TO_DO:
-            why = "are already undone" if self.undo_gtids else "have no net row changes"
-            return f"There is nothing to do, because the transactions {why}."
+            reason = "are already undone" if self.undo_gtids else "have no net row changes"
+            return f"There is nothing to do, because the transactions {reason}."
         if self.verdict == Verdict.REFUSED:
             return self.problem
         if self.uncounted and not self.rows:

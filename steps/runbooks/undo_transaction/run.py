@@ -207,13 +207,13 @@ class _Attempt:
                 raise Refused.because([f"{subject} must be undone in one batch. {advice}"])
             self._check_transaction(subject, logged_bytes(size, rows, in_cycle=True))
 
-    def _check_transaction(self, what: str, size: int) -> None:
+    def _check_transaction(self, subject: str, size: int) -> None:
         size += _OVERHEAD_BYTES + len(str(self._request.gtids))
-        self._check_limit(what, size, "group_replication_transaction_size_limit", self._server.transaction_limit)
+        self._check_limit(subject, size, "group_replication_transaction_size_limit", self._server.transaction_limit)
 
-    def _check_limit(self, what: str, needed: int, variable: str, limit: int) -> None:
+    def _check_limit(self, subject: str, needed: int, variable: str, limit: int) -> None:
         if 0 < limit < needed:
-            problem = f"{what} needs {needed:,} bytes, but {variable} is {limit:,}"
+            problem = f"{subject} needs {needed:,} bytes, but {variable} is {limit:,}"
             raise Refused.because([f"{problem}. Increase it with set-config, or use recover-table"])
 
     def _apply(self) -> None:

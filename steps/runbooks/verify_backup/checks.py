@@ -52,10 +52,10 @@ def verify_checks(namespace: str, order: Path) -> VerifyChecksOutputs:
     return VerifyChecksOutputs(save_record(CHECKS, result))
 
 
-def check_data(order: VerificationRequest, source: Source, target: Target) -> DataResult:
+def check_data(request: VerificationRequest, source: Source, target: Target) -> DataResult:
     """Run all checks on the restored data. Raise Temporary if S3 or the server is unavailable."""
-    if order.is_physical:
-        return check_clone(order, target)
+    if request.is_physical:
+        return check_clone(request, target)
     started = now()
     plan = read_plan(source)
     manifest = Manifest.parse(read_all(source, MANIFEST))
@@ -79,8 +79,8 @@ def check_data(order: VerificationRequest, source: Source, target: Target) -> Da
         if not (table.meta.time_zone or table.meta.mixed_columns)
         for column in zoned_columns(create_table(table.ddl) or "")
     ]
-    tables = compare_tables(target, plan, manifest, order.parallel)
+    tables = compare_tables(target, plan, manifest, request.parallel)
     bad = [table.name for table in tables if table.bad]
     log("tables-compared", tables=len(tables), chunks=sum(table.same for table in tables), bad=bad)
-    answers = run_queries(target, order.questions, moment_of(order), order.query_seconds)
+    answers = run_queries(target, request.questions, moment_of(request), request.query_seconds)
     return DataResult(started, now(), tuple(tables), tuple(kinds), tuple(answers), tuple(notes))

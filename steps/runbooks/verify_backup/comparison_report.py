@@ -41,14 +41,14 @@ class ComparisonSummary:
         return bool(self.found.snapshots)
 
 
-def summarize(order: VerificationRequest, replay: ReplayResult | None) -> ComparisonSummary:
+def summarize(request: VerificationRequest, replay: ReplayResult | None) -> ComparisonSummary:
     """Return the status of the comparison between the restored data and the source cluster."""
     found = (replay.comparison if replay else None) or Comparison()
-    if order.compare != "source":
+    if request.compare != "source":
         detail = "The data was not compared with the source, because compare=source was not set."
         return ComparisonSummary("not-requested", detail, found)
     if not found.snapshots:
-        detail = f"The comparison with the source did not run. {_obstacle(order, replay).rstrip('.')}."
+        detail = f"The comparison with the source did not run. {_obstacle(request, replay).rstrip('.')}."
         return ComparisonSummary("not-run", detail, found)
     uncompared = ""
     if found.uncompared:

@@ -79,11 +79,11 @@ def check_expectation(expect: Any) -> None:
         _bound(compared[2])
 
 
-def mismatch(expect: Any, rows: Sequence[Sequence[Any]], moment: datetime, written: Any = None) -> str:
+def mismatch(expect: Any, rows: Sequence[Sequence[Any]], snapshot_time: datetime, written: Any = None) -> str:
     """Describe how a query result differs from its expectation, or return "" if it matches.
 
     Args:
-        moment: The time of the backup's snapshot, with a time zone. Times without a zone are read as UTC.
+        snapshot_time: The time of the backup's snapshot, with a time zone. Times without a zone are read as UTC.
         written: `expect` before YAML's type conversion. The result may match either `expect` or `written`.
     """
     written = written or expect
@@ -99,7 +99,7 @@ def mismatch(expect: Any, rows: Sequence[Sequence[Any]], moment: datetime, writt
         if is_equal(expect, value):
             return ""  # The result matches `expect` as plain text, so do not interpret it as an age.
         if (seconds := _parse_age(aged[2])) is not None:
-            return _age_differs(value, aged[1].lower(), seconds, moment)
+            return _age_differs(value, aged[1].lower(), seconds, snapshot_time)
         if _time(value) is not None:
             return _not_an_age(aged[2])
     if isinstance(expect, str) and (compared := _COMPARED.fullmatch(expect)):

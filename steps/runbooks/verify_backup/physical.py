@@ -24,14 +24,14 @@ NOTE = (
 CRASHED = "the server went down twice while it checked this table, which indicates a corrupt page"
 
 
-def check_clone(order: VerificationRequest, target: Target) -> DataResult:
+def check_clone(request: VerificationRequest, target: Target) -> DataResult:
     """Run CHECK TABLE on every table, count its rows, and run the user-defined queries."""
     started = now()
     with target.session() as connection:
         plans = read_baseline(connection).tables
     results: dict[str, TableResult] = {}
     crashed = False
-    with ThreadPoolExecutor(order.parallel) as pool, progress("tables", len(plans), "tables") as bar:
+    with ThreadPoolExecutor(request.parallel) as pool, progress("tables", len(plans), "tables") as bar:
         while not crashed and (rest := [table for table in plans if _name(table) not in results]):
             batches = [rest[start : start + 20] for start in range(0, len(rest), 20)]
             interrupted = []
@@ -42,7 +42,7 @@ def check_clone(order: VerificationRequest, target: Target) -> DataResult:
                 raise Temporary(f"The scratch server at {target.host} became unavailable during the checks.")
             # A crash interrupts all running checks, so repeat them one at a time to find the table that caused it.
             for table in interrupted:
-                results[_name(table)] = _check_again(target, table, order.timeout_seconds)
+                results[_name(table)] = _check_again(target, table, request.timeout_seconds)
                 if crashed := CRASHED in results[_name(table)].bad:
                     break
     tables = tuple(results[_name(table)] for table in plans if _name(table) in results)
@@ -50,8 +50,8 @@ def check_clone(order: VerificationRequest, target: Target) -> DataResult:
     if crashed:
         note = f"The crash ended the checks after {len(tables)} of {len(plans)} tables, and no queries were run."
         return DataResult(started, now(), tables, notes=(NOTE, note))
-    answers = run_queries(target, order.questions, moment_of(order), order.query_seconds)
-    return DataResult(started, now(), tables, (), tuple(answers), () if order.compare == "source" else (NOTE,))
+    answers = run_queries(target, request.questions, moment_of(request), request.query_seconds)
+    return DataResult(started, now(), tables, (), tuple(answers), () if request.compare == "source" else (NOTE,))
 
 
 def _name(table: TablePlan) -> str:

@@ -143,7 +143,7 @@ def verify_prepare(
     with closing(Bucket.from_environment(connections=4)) as bucket:
         source = find_backup(bucket, backup, cluster, namespace, physical=True)
         name = source.prefix.rstrip("/").rpartition("/")[2]
-        order = VerificationRequest(
+        request = VerificationRequest(
             run=run,
             namespace=namespace,
             cluster=cluster,
@@ -168,22 +168,22 @@ def verify_prepare(
         )
         # Keep the backup's read lease after this step ends, so that the backup cannot be pruned between steps.
         with read_lease(bucket, name, run, lingers=True):
-            order = with_manifest(
-                order, read_manifest(bucket, source.prefix + MANIFEST, name, locked=mode == "objects")
+            request = with_manifest(
+                request, read_manifest(bucket, source.prefix + MANIFEST, name, locked=mode == "objects")
             )
     log(
         "verification-started",
-        backup=order.backup,
-        moment=order.moment,
-        age_seconds=order.age_seconds,
-        rows=order.rows,
-        bytes=order.bytes,
-        queries=len(order.questions),
-        problem=order.problem,
+        backup=request.backup,
+        moment=request.moment,
+        age_seconds=request.age_seconds,
+        rows=request.rows,
+        bytes=request.bytes,
+        queries=len(request.questions),
+        problem=request.problem,
     )
-    path = save_record(ORDER, order)
-    age = order.age_seconds if order.moment else None
-    return VerifyPrepareOutputs(order.backup, age, mode == "full" and not order.problem, path)
+    path = save_record(ORDER, request)
+    age = request.age_seconds if request.moment else None
+    return VerifyPrepareOutputs(request.backup, age, mode == "full" and not request.problem, path)
 
 
 def check_comparison(cluster: str, mode: str, compare: str, server: str | None, rate_limit: float) -> None:
@@ -245,20 +245,20 @@ def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False
         return str(error)
 
 
-def with_manifest(order: VerificationRequest, manifest: Manifest | str) -> VerificationRequest:
+def with_manifest(request: VerificationRequest, manifest: Manifest | str) -> VerificationRequest:
     """Add the manifest's summary to a verification request.
 
     If `manifest` is an error message instead, store it in the request's `problem` field.
     """
     if isinstance(manifest, str):
-        return replace(order, problem=manifest)
+        return replace(request, problem=manifest)
     snapshot_time = parse_time(manifest.begin)
     rows: int | None = None if manifest.physical else manifest.rows
     tables = sum(len(schema_tables) for schema_tables in manifest.tables.values())
     return replace(
-        order,
+        request,
         moment=snapshot_time.isoformat(),
-        age_seconds=max(0.0, seconds_between(snapshot_time.isoformat(), order.started_at)),
+        age_seconds=max(0.0, seconds_between(snapshot_time.isoformat(), request.started_at)),
         rows=rows,
         tables=tables,
         bytes=manifest.size,
@@ -288,6 +288,6 @@ def read_queries(kube: Kube, cluster: str, name: str | None) -> tuple[str, list[
     return config_map_name, verify_queries.parse_queries(found.get("data") or {}, f"ConfigMap {config_map_name}")
 
 
-def moment_of(order: VerificationRequest) -> datetime:
+def moment_of(request: VerificationRequest) -> datetime:
     """Return the time of the backup's snapshot."""
-    return parse_time(order.moment)
+    return parse_time(request.moment)

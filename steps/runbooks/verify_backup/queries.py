@@ -81,17 +81,19 @@ def _is_respelled(value: Any, written: Any) -> bool:
     return str(value) != str(written)
 
 
-def run_queries(target: Target, questions: Sequence[UserQuery], moment: datetime, timeout: float) -> list[QueryResult]:
+def run_queries(
+    target: Target, queries: Sequence[UserQuery], snapshot_time: datetime, timeout: float
+) -> list[QueryResult]:
     """Run each query in its own read-only session, and compare its result with its `expect` value.
 
     Args:
-        moment: The time of the backup's snapshot.
+        snapshot_time: The time of the backup's snapshot.
         timeout: Timeout per query, in seconds.
 
     Raises:
         Temporary: The server is unavailable.
     """
-    return [_run_query(target, question, moment, timeout) for question in questions]
+    return [_run_query(target, question, snapshot_time, timeout) for question in queries]
 
 
 def _run_query(target: Target, user_query: UserQuery, snapshot_time: datetime, timeout: float) -> QueryResult:

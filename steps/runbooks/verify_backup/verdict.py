@@ -102,7 +102,7 @@ class Result:
 
 
 def judge(
-    order: VerificationRequest,
+    request: VerificationRequest,
     objects: ObjectsResult | None,
     scratch: ScratchTimes | None,
     restoration: RestoreResult | None,
@@ -118,16 +118,16 @@ def judge(
         ended_at: ISO timestamp of the verdict.
         stopped: Whether a user stopped the run.
     """
-    damage = damages(order, objects, restoration, checks)
-    rto, phases = timing(scratch, restoration, checks, is_physical=order.is_physical)
-    broken = _wrong_answers(checks) + _over_budget(order, rto)
-    missing = _unfinished(order, objects, scratch, restoration, checks)
+    damage = damages(request, objects, restoration, checks)
+    rto, phases = timing(scratch, restoration, checks, is_physical=request.is_physical)
+    broken = _wrong_answers(checks) + _over_budget(request, rto)
+    missing = _unfinished(request, objects, scratch, restoration, checks)
     sound = False if damage else None if missing else True
-    compared = summarize(order, replay)
+    compared = summarize(request, replay)
     differences = [f"After the recovery, {difference}." for difference in compared.found.differences]
     recovery = replay_problems(replay) + _shorten(differences, "differences from the source")
     uncompared = compared.detail if compared.status in ("not-run", "partial") else ""
-    if order.binlogs and replay is None:
+    if request.binlogs and replay is None:
         missing = missing or "the binlog archive was not replayed"
     if damage or broken or recovery:
         outcome = Outcome.FAIL
@@ -140,13 +140,13 @@ def judge(
         problems.append(f"{'The run was stopped' if stopped else 'The run did not finish'}: {missing}.")
     elif uncompared and outcome is not Outcome.FAIL:
         problems.append(uncompared)
-    notes = _passed_checks(order, objects, checks) + _replay_notes(replay) + _remarks(order, objects, checks)
+    notes = _passed_checks(request, objects, checks) + _replay_notes(replay) + _remarks(request, objects, checks)
     first = (damage or _answers_in_short(checks) or broken or recovery or [missing])[0]
-    sentence = _sentence(order, outcome, first, rto)
+    sentence = _sentence(request, outcome, first, rto)
     if sound and not broken and (ending := describe_recovery(replay, compared)):
-        sentence = f"{order.backup} restores, {ending}"
+        sentence = f"{request.backup} restores, {ending}"
     return Result(
-        order,
+        request,
         objects,
         scratch,
         restoration,
@@ -164,15 +164,15 @@ def judge(
 
 
 def damages(
-    order: VerificationRequest,
+    request: VerificationRequest,
     objects: ObjectsResult | None,
     restoration: RestoreResult | None,
     checks: DataResult | None,
 ) -> list[str]:
     """Return one sentence for each problem with the backup's files or the restored data."""
     found = []
-    if order.problem and objects is None:
-        found.append(f"{Damage(MANIFEST, order.problem)}.")
+    if request.problem and objects is None:
+        found.append(f"{Damage(MANIFEST, request.problem)}.")
     if objects:
         found += _shorten([f"{damage}." for damage in objects.damaged], "damaged files")
     if restoration and restoration.error and not restoration.refused:
