@@ -148,7 +148,7 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
 
 
 @contextmanager
-def _dial(credentials: Credentials, options: PhysicalOptions) -> Iterator[Any]:
+def _dial(credentials: Credentials, options: PhysicalOptions) -> Iterator[Connection]:
     with session(options.address, SERVER_PORT, credentials, what=options.pod, timeout=30) as connection:
         query(connection, f"SET SESSION {NO_CLIENT_LIMITS}, net_write_timeout = 60")
         yield connection
@@ -171,7 +171,7 @@ def _record(writer: BackupWriter, credentials: Credentials, options: PhysicalOpt
             limiter.acquire(size)
 
     @contextmanager
-    def dial_helper() -> Iterator[Any]:
+    def dial_helper() -> Iterator[Connection]:
         with _dial(credentials, options) as connection:
             donor_session.mark_helper(connection)
             yield connection
@@ -184,7 +184,8 @@ def _record(writer: BackupWriter, credentials: Credentials, options: PhysicalOpt
             if abandoned := donor_session.holder(control, donor_session.CLONE_LOCK):
                 donor_session.end_session(control, abandoned, options.pod)
             donor_session.take_lock(main, donor_session.CLONE_LOCK, options.pod)
-            monitor, session_id = Monitor(control, recorder, options.pod), int(main.connection_id)
+            assert main.connection_id is not None
+            monitor, session_id = Monitor(control, recorder, options.pod), main.connection_id
             running = pool.submit(recorder.run, main)
             try:
                 while wait([running], CHECK_SECONDS).not_done and not recorder.failure:

@@ -9,10 +9,10 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import closing
 from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Any
 
 import click
 
@@ -24,12 +24,12 @@ from steps.backups.catalog.listing import (
     VERIFICATIONS,
     Backup,
     Catalog,
-    parse_time,
     read_catalog,
 )
 from steps.backups.dumps.layout import FOLDER
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_objects, list_uploads
+from steps.cluster.resource import Cluster
 from steps.core.declare import artifact, option, outputs_folder, parameter, step, target_options
 from steps.core.errors import BadParameters
 from steps.core.log import log
@@ -127,7 +127,7 @@ class PruneBackupsOutputs:
     "through a webhook.",
 )
 def prune_backups(
-    namespace: str, cluster: str, dry_run: bool, adopt: str | None = None, **asked: int | None
+    namespace: str, cluster: str, dry_run: bool, adopt: str | None = None, **requested: int | None
 ) -> PruneBackupsOutputs:
     """Remove a cluster's expired backups, unneeded binlogs and the remains of interrupted runs.
 
@@ -140,11 +140,10 @@ def prune_backups(
 
     owners = _parse_owners(adopt)
     kube = client.connect(namespace)
-    resource = kube.find("innodbclusters", cluster)
-    declared = with_declared(kube, resource or {"metadata": {"name": cluster}}, strict=True)
-    rules = read_rules(declared if resource or _annotation_of(declared) else None, asked)
-    bucket = Bucket.from_environment(connections=32)
-    try:
+    resource = kube.find_cluster(cluster)
+    declared = with_declared(kube, resource or Cluster({"metadata": {"name": cluster}}), strict=True)
+    rules = read_rules(declared if resource or _annotation_of(declared) else None, requested)
+    with closing(Bucket.from_environment(connections=32)) as bucket:
         removal_pending = any(_cluster_of(marker.split("/")[1]) == cluster for marker in bucket.keys(f"{REMOVING}/"))
         finish_removals(bucket, cluster, namespace, dry_run)
         catalog = read_catalog(bucket)
@@ -154,28 +153,26 @@ def prune_backups(
             check_known(plan, catalog, cluster, namespace)
         log_plan(plan, dry_run)
         kept_after_all = [] if dry_run else apply(bucket, plan)
-        created = parse_time(resource["metadata"]["creationTimestamp"]) if resource else None
+        created = resource.created_at if resource else None
         gone = [*plan.removed, *(leftover.name for leftover in plan.leftovers)] if dry_run else []
         binlogs = prune_binlogs(
             bucket, namespace, cluster, created=created, dry_run=dry_run, gone=gone, ownership=ownership
         )
-    finally:
-        bucket.close()
     return _outputs(plan, kept_after_all, binlogs, dry_run)
 
 
-def read_rules(cluster: dict[str, Any] | None, asked: dict[str, int | None]) -> RetentionRules:
+def read_rules(cluster: Cluster | None, requested: dict[str, int | None]) -> RetentionRules:
     """Return the retention rules. Parameters override the cluster's annotation, which overrides the defaults.
 
     Raises:
         BadParameters: The annotation is malformed.
     """
-    overrides = " ".join(f"{name.replace('_', '-')}={value}" for name, value in asked.items() if value is not None)
+    overrides = " ".join(f"{name.replace('_', '-')}={value}" for name, value in requested.items() if value is not None)
     return RuleSource(None if cluster is None else _annotation_of(cluster), overrides).rules()
 
 
-def _annotation_of(cluster: dict[str, Any]) -> str:
-    return str(((cluster.get("metadata") or {}).get("annotations") or {}).get(ANNOTATION) or "").strip()
+def _annotation_of(cluster: Cluster) -> str:
+    return (cluster.annotations.get(ANNOTATION) or "").strip()
 
 
 def _parse_owners(text: str | None) -> set[str]:

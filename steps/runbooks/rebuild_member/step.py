@@ -10,6 +10,9 @@ import click
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster import client
+from steps.cluster.changes.frame import (
+    DRY_RUN_REFUSED,
+)
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.hold import HeldLock, hold_lock
@@ -88,16 +91,16 @@ def rebuild_preflight(
     kube = client.connect(namespace)
     # Fail if the cluster's entry in the ConfigMap tiphys-clusters is unreadable, because it might require approval.
     resource = with_declared(kube, kube.cluster(cluster), strict=True)
-    pod = resolve_member(cluster, int(resource["spec"].get("instances", 1)), member)
+    pod = resolve_member(cluster, resource.server_count, member)
     credentials = root_credentials(kube, resource)
     facts = survey.with_comparisons(kube, survey.read_facts(kube, cluster, pod, workflow, credentials), credentials)
     errant = str(facts.own_errant)
     if reasons := refusals(facts, accepted):
-        refusal = f"{'dry run: it would be ' if dry_run else ''}refused: {'; '.join(reasons)}"
+        refusal = f"{DRY_RUN_REFUSED if dry_run else 'refused:'} {'; '.join(reasons)}"
         raise Refused.because(reasons, RebuildPreflightOutputs(False, False, "", errant, refusal))
     plan = describe_plan(facts, dry_run=dry_run)
     log("plan-made", plan=plan, dry_run=dry_run)
-    production = is_production(resource["metadata"].get("labels"))
+    production = is_production(resource.labels)
     return RebuildPreflightOutputs(not dry_run, production and not dry_run, facts.claim_uid, errant, plan)
 
 
@@ -136,7 +139,7 @@ def rebuild_member(
         raise BadParameters(f"errant-gtids: {error}. Pass the output of rebuild-preflight.") from error
     kube = client.connect(namespace)
     resource = kube.cluster(cluster)
-    pod = resolve_member(cluster, int(resource["spec"].get("instances", 1)), member)
+    pod = resolve_member(cluster, resource.server_count, member)
     credentials = root_credentials(kube, resource)
     state: dict[str, object] = {"member": pod, "claim_uid": claim_uid}
     if rollback := survey.rollback_waiting_for(resource, pod):

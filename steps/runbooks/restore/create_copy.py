@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import closing
 from dataclasses import replace
 
 import click
@@ -12,8 +13,9 @@ from steps.backups.loading.stored_request import mark_new_cluster
 from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
-from steps.cluster.client import Kube
+from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.operator.old_volumes import describe_old_data, leftover_claims
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.copy import copy_of, differences
 from steps.cluster.spec.innodbcluster import (
     CREATED_BY_ANNOTATION,
@@ -84,23 +86,20 @@ def create_copy(
     if not like:
         return
     kube = client.connect(namespace)
-    if (existing := kube.find("innodbclusters", cluster)) is not None:
+    if (existing := kube.find_cluster(cluster)) is not None:
         earlier_copy(existing)
         log("cluster-unchanged", cluster=cluster)
         return
-    bucket = Bucket.from_environment(connections=4)
-    try:
+    with closing(Bucket.from_environment(connections=4)) as bucket:
         found = request.resolve(
             kube, bucket, cluster=cluster, backup=backup, from_cluster=None, schemas=None, tables=None
         )
         source = read_source(kube, like, found.source, found.name)
-    finally:
-        bucket.close()
     requested = ClusterRequest(servers, routers, version or "", mycnf or "", storage, environment, drills)
     create(kube, cluster, source, sized_like(source, requested), start_with)
 
 
-def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Object:
+def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Cluster:
     """Create an InnoDBCluster from the source's spec, along with its root Secret. Return the created resource.
 
     Raises:
@@ -115,10 +114,10 @@ def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest,
         log("secret-created", secret=secret_name(cluster))
     fit_quota(kube, resource)
     mark_new_cluster(resource)
-    created = kube.create("innodbclusters", resource)
+    created = Cluster(kube.create(CLUSTERS, resource))
     uses = [f"{kind} {name}" for kind, name in references(spec, optional=True)]
     log("cluster-created", cluster=cluster, servers=start_with, routers=wanted.routers, like=source.name, uses=uses)
-    if changed := differences(spec, created["spec"], depth=2):
+    if changed := differences(spec, created.spec, depth=2):
         log(
             "warning-given",
             message=f"The API server removed or changed these fields of {cluster}: {', '.join(changed)}. The "

@@ -201,19 +201,19 @@ class _Attempt:
     def _check_cycles(self) -> None:
         cycles = f"SELECT COUNT(*), SUM({SIZE}), tbl FROM changes WHERE conflict IS NULL AND cycle GROUP BY cycle"
         for rows, size, number in self._store.db.execute(cycles):
-            what = f"a group of {rows:,} rows in {self._store.tables[number].name} that depend on each other"
+            subject = f"a group of {rows:,} rows in {self._store.tables[number].name} that depend on each other"
             if rows > self._request.batch_rows:
                 advice = f"Set batch-rows={rows} if clients can wait for that batch, or use recover-table"
-                raise Refused.because([f"{what} must be undone in one batch. {advice}"])
-            self._check_transaction(what, logged_bytes(size, rows, in_cycle=True))
+                raise Refused.because([f"{subject} must be undone in one batch. {advice}"])
+            self._check_transaction(subject, logged_bytes(size, rows, in_cycle=True))
 
-    def _check_transaction(self, what: str, size: int) -> None:
+    def _check_transaction(self, subject: str, size: int) -> None:
         size += _OVERHEAD_BYTES + len(str(self._request.gtids))
-        self._check_limit(what, size, "group_replication_transaction_size_limit", self._server.transaction_limit)
+        self._check_limit(subject, size, "group_replication_transaction_size_limit", self._server.transaction_limit)
 
-    def _check_limit(self, what: str, needed: int, variable: str, limit: int) -> None:
+    def _check_limit(self, subject: str, needed: int, variable: str, limit: int) -> None:
         if 0 < limit < needed:
-            problem = f"{what} needs {needed:,} bytes, but {variable} is {limit:,}"
+            problem = f"{subject} needs {needed:,} bytes, but {variable} is {limit:,}"
             raise Refused.because([f"{problem}. Increase it with set-config, or use recover-table"])
 
     def _apply(self) -> None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import re
+from contextlib import closing
 from dataclasses import dataclass, replace
 from datetime import datetime
 from importlib.metadata import version
@@ -21,19 +22,20 @@ from steps.backups.catalog.manifest import FORMAT, MANIFEST, Manifest, is_physic
 from steps.backups.dumps.layout import InvalidDump, loads
 from steps.backups.encryption import Cipher, DecryptionError, Keyring
 from steps.backups.scratch.cluster import scratch_name
-from steps.backups.scratch.records import ORDER, UserQuery, VerificationRequest, dump_record, now, seconds_between
+from steps.backups.scratch.records import ORDER, UserQuery, VerificationRequest, now, seconds_between
 from steps.backups.scratch.spec import stored_spec
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
-from steps.core.declare import artifact, option, outputs_folder, parameter, step, target_options
+from steps.core.declare import artifact, option, parameter, step, target_options
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.runbooks.verify_backup import queries as verify_queries
 from steps.runbooks.verify_backup.expectations import DURATION, parse_duration
+from steps.runbooks.verify_backup.handover import save_record
 
 RPO_HELP = (
     "Seconds of writes that a recovery would lose: the age of the oldest transaction that the binlog archive lacks "
@@ -138,11 +140,10 @@ def verify_prepare(
     budgets = [None if text is None else parse_duration(text) for text in (max_rto, max_age)]
     queries_from, user_queries = ("", []) if mode == "objects" else read_queries(kube, cluster, queries)
     run = os.environ.get("TIPHYS_WORKFLOW") or f"by-hand-{os.getpid()}"
-    bucket = Bucket.from_environment(connections=4)
-    try:
+    with closing(Bucket.from_environment(connections=4)) as bucket:
         source = find_backup(bucket, backup, cluster, namespace, physical=True)
         name = source.prefix.rstrip("/").rpartition("/")[2]
-        order = VerificationRequest(
+        request = VerificationRequest(
             run=run,
             namespace=namespace,
             cluster=cluster,
@@ -167,25 +168,22 @@ def verify_prepare(
         )
         # Keep the backup's read lease after this step ends, so that the backup cannot be pruned between steps.
         with read_lease(bucket, name, run, lingers=True):
-            order = with_manifest(
-                order, read_manifest(bucket, source.prefix + MANIFEST, name, locked=mode == "objects")
+            request = with_manifest(
+                request, read_manifest(bucket, source.prefix + MANIFEST, name, locked=mode == "objects")
             )
-    finally:
-        bucket.close()
     log(
         "verification-started",
-        backup=order.backup,
-        moment=order.moment,
-        age_seconds=order.age_seconds,
-        rows=order.rows,
-        bytes=order.bytes,
-        queries=len(order.questions),
-        problem=order.problem,
+        backup=request.backup,
+        moment=request.moment,
+        age_seconds=request.age_seconds,
+        rows=request.rows,
+        bytes=request.bytes,
+        queries=len(request.questions),
+        problem=request.problem,
     )
-    path = outputs_folder() / ORDER
-    path.write_bytes(dump_record(order))
-    age = order.age_seconds if order.moment else None
-    return VerifyPrepareOutputs(order.backup, age, mode == "full" and not order.problem, path)
+    path = save_record(ORDER, request)
+    age = request.age_seconds if request.moment else None
+    return VerifyPrepareOutputs(request.backup, age, mode == "full" and not request.problem, path)
 
 
 def check_comparison(cluster: str, mode: str, compare: str, server: str | None, rate_limit: float) -> None:
@@ -205,7 +203,7 @@ def check_comparison(cluster: str, mode: str, compare: str, server: str | None, 
 
 def has_archive(kube: Kube, bucket: Bucket, cluster: str) -> bool:
     """Return whether binlog archiving is enabled for a cluster. For a deleted cluster, check for an archive in S3."""
-    if (found := kube.find("innodbclusters", cluster)) is None:
+    if (found := kube.find_cluster(cluster)) is None:
         return bool(bucket.folders(f"{FOLDER}/{kube.namespace}/{cluster}/"))
     return (with_declared(kube, found)["metadata"].get("labels") or {}).get(BINLOGS_LABEL) == "on"
 
@@ -247,20 +245,20 @@ def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False
         return str(error)
 
 
-def with_manifest(order: VerificationRequest, manifest: Manifest | str) -> VerificationRequest:
+def with_manifest(request: VerificationRequest, manifest: Manifest | str) -> VerificationRequest:
     """Add the manifest's summary to a verification request.
 
     If `manifest` is an error message instead, store it in the request's `problem` field.
     """
     if isinstance(manifest, str):
-        return replace(order, problem=manifest)
+        return replace(request, problem=manifest)
     snapshot_time = parse_time(manifest.begin)
     rows: int | None = None if manifest.physical else manifest.rows
     tables = sum(len(schema_tables) for schema_tables in manifest.tables.values())
     return replace(
-        order,
+        request,
         moment=snapshot_time.isoformat(),
-        age_seconds=max(0.0, seconds_between(snapshot_time.isoformat(), order.started_at)),
+        age_seconds=max(0.0, seconds_between(snapshot_time.isoformat(), request.started_at)),
         rows=rows,
         tables=tables,
         bytes=manifest.size,
@@ -290,6 +288,6 @@ def read_queries(kube: Kube, cluster: str, name: str | None) -> tuple[str, list[
     return config_map_name, verify_queries.parse_queries(found.get("data") or {}, f"ConfigMap {config_map_name}")
 
 
-def moment_of(order: VerificationRequest) -> datetime:
+def moment_of(request: VerificationRequest) -> datetime:
     """Return the time of the backup's snapshot."""
-    return parse_time(order.moment)
+    return parse_time(request.moment)
