@@ -24,7 +24,7 @@ SOAK = $(PYTEST) -m soak --hypothesis-profile soak $(ARGS)
 
 .DEFAULT_GOAL := help
 .PHONY: help setup demo cluster programs mysql versitygw helm prometheus test suites process-suites unit servers scenarios
-.PHONY: soak soak-servers soak-scenarios e2e lint format render bench ci clean
+.PHONY: soak soak-servers soak-scenarios e2e lint format render docs bench ci clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -112,10 +112,13 @@ format: setup ## Format the code
 render: setup ## Write manifests/ and charts/ from workflows/, eventsources/ and sensors/
 	@tiphys render
 
+docs: setup ## Build the manual in build/site, and fail on a broken link or anchor
+	@mkdocs build
+
 bench: setup ## Run the benchmarks (needs tiphys up and a cluster named demo)
 	@for file in bench/*.py; do python $$file || exit 1; done
 
-ci: lint ## Run the linters, the manifest check and make test, as CI does
+ci: lint docs ## Run the linters, make docs, the manifest check and make test, as CI does
 	@tiphys render --check
 	@rm -f $(RERUNS)
 	@TIPHYS_RERUNS=$(RERUNS) $(MAKE) --no-print-directory test PYTEST='$(CI_PYTEST)'

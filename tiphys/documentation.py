@@ -1,9 +1,12 @@
-"""Generates docs/runbooks.md, which lists each runbook's parameters and outputs, and all log events."""
+"""Generates docs/runbooks.md, with each runbook's parameters and outputs and all log events, and docs/settings.md."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from importlib.resources import files
 from typing import Any
+
+import yaml
 
 from eventsources.triggerable import INTERNAL_LABEL, NARROWED, TARGETS, withheld
 from steps.log import events
@@ -12,6 +15,17 @@ from tiphys.runs.listing import about
 
 PAGE = "../../docs/runbooks.md"
 """Path of the generated runbook reference, relative to manifests/base."""
+
+SETTINGS_PAGE = "../../docs/settings.md"
+"""Path of the generated reference of settings, labels and annotations, relative to manifests/base."""
+
+_SETTINGS_HEAD = """\
+<!-- Rendered by `tiphys render` from tiphys/settings_reference.yaml; change that file, not this page. -->
+# Settings, labels and annotations
+
+Add `--field-manager=tiphys-admin` to every `kubectl` command that changes a setting, a label or an annotation. Flux
+removes fields that `kubectl` has set under its default field manager.
+"""
 
 _HEAD = """\
 <!-- Rendered by `tiphys render` from the templates; change those, not this page. -->
@@ -55,6 +69,29 @@ def runbooks_page(manifests: Iterable[dict[str, Any]]) -> str:
     rows = "".join(f"| `{name}` | {event.level} | {_cell(event.meaning)} |\n" for name, event in events().items())
     parts.append(_LOG + rows)
     return "\n".join(parts)
+
+
+def settings_page(objects: Iterable[dict[str, Any]]) -> str:
+    """Return the reference of settings in Markdown. The installed values of a ConfigMap are taken from `objects`."""
+    config_maps = {item["metadata"]["name"]: item.get("data", {}) for item in objects if item["kind"] == "ConfigMap"}
+    lines = [_SETTINGS_HEAD]
+    for section in yaml.safe_load(files("tiphys").joinpath("settings_reference.yaml").read_text()):
+        lines += [section["heading"], ""]
+        if "text" in section:
+            lines += [section["text"].strip(), ""]
+        if "keys" in section:
+            installed = config_maps.get(section.get("config-map"))
+            lines += [*_settings_table(section.get("column", "key"), section["keys"], installed), ""]
+    return "\n".join(lines)
+
+
+def _settings_table(column: str, meanings: dict[str, str], installed: dict[str, str] | None) -> list[str]:
+    rows = [[column, "meaning", "installed value"], ["---"] * 3]
+    for key, meaning in meanings.items():
+        value = (installed or {}).get(key)
+        rows.append([f"`{key}`", _cell(meaning), f"`{value}`" if value else ""])
+    width = 2 if installed is None else 3
+    return [f"| {' | '.join(row[:width])} |" for row in rows]
 
 
 def _cell(text: str) -> str:

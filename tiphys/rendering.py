@@ -15,7 +15,7 @@ import yaml
 
 from tiphys import rights
 from tiphys.chart import files as chart
-from tiphys.documentation import PAGE, runbooks_page
+from tiphys.documentation import PAGE, SETTINGS_PAGE, runbooks_page, settings_page
 from tiphys.install import kustomize
 from tiphys.monitoring import alerts, dashboard, page
 
@@ -146,6 +146,7 @@ class Rendering:
         }
         files[PAGE] = runbooks_page(manifest for _, _, manifest in modules)
         base_objects = [item for path, item in objects.items() if not path.startswith("../")]
+        files[SETTINGS_PAGE] = settings_page(base_objects)
         files[rights.PAGE] = rights.rights_page(base_objects, overlays_of(base))
         files[page.PAGE], files[dashboard.PAGE] = page.metrics_page(), dashboard.dashboard()
         rule = as_yaml(alerts.rule())

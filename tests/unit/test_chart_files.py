@@ -46,5 +46,5 @@ def test_schema_defaults_and_manual_list_the_same_values() -> None:
     schema = files.documents([])["values.schema.json"]["properties"]
     declared = names({name: value.get("properties") for name, value in schema.items()}) - {"global", "enabled"}
     assert names(yaml.safe_load((PROJECT / "charts" / "tiphys" / "values.yaml").read_text())) == declared
-    table = (PROJECT / "docs" / "helm.md").read_text().split("## Values")[1].split("\n## ")[0]
+    table = (PROJECT / "docs" / "settings.md").read_text().split("## Chart values")[1].split("\n## ")[0]
     assert set(re.findall(r"^\| `([\w.]+)` \|", table, re.MULTILINE)) == declared

@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from tiphys.cli import cli
-from tiphys.documentation import runbooks_page
+from tiphys.documentation import runbooks_page, settings_page
 
 PROJECT = Path(__file__).parents[2]
 FOLDERS = (
@@ -94,6 +94,53 @@ def test_every_log_event_is_listed_with_its_level() -> None:
     assert "| `step-failed` | error | " in runbooks_page([])
 
 
+def test_settings_are_listed_with_their_installed_value() -> None:
+    settings = {"kind": "ConfigMap", "metadata": {"name": "tiphys-settings"}, "data": {"s3-checksum": "md5"}}
+    page = settings_page([settings])
+    assert re.search(r"^\| `s3-checksum` \| [^|]+ \| `md5` \|$", page, re.MULTILINE)
+    assert re.search(r"^\| `bucket` \| [^|]+ \|$", page, re.MULTILINE)
+
+
+@pytest.fixture(scope="module")
+def source() -> str:
+    """The text of the code and the manifests, without the reference of settings."""
+    folders = {"eventsources", "manifests", "sensors", "steps", "tiphys", "workflows"}
+    paths = [path for path in FILES if path.relative_to(PROJECT).parts[0] in folders]
+    return "\n".join(path.read_text() for path in paths if path.name != "settings_reference.yaml")
+
+
+def documented_keys() -> set[str]:
+    return set(re.findall(r"^\| `([^`]+)` \|", settings_page([]), re.MULTILINE))
+
+
+def domain_keys(source: str) -> set[str]:
+    """Return the labels and annotations in `source`. A variable ending is written as on the page."""
+    keys = set(re.findall(r"(?:\w+\.)?tiphys\.dev/[a-z][a-z-]*", source.replace("{DOMAIN}", "tiphys.dev/")))
+    return {key + "ORDINAL" if key.endswith("-") else key for key in keys}
+
+
+def test_settings_page_has_exactly_the_labels_and_annotations_of_the_source(source: str) -> None:
+    documented = {key for key in documented_keys() if "tiphys.dev/" in key}
+    composed_at_run_time = {"secrets.tiphys.dev/NAME", "tiphys.dev/verify-backup"}
+    assert domain_keys(source) | composed_at_run_time == documented
+
+
+def test_settings_page_has_exactly_the_environment_variables_of_the_source(source: str) -> None:
+    variables = set(re.findall(r'"((?:TIPHYS|STEP|S3)_[A-Z0-9_]+)"', source))
+    variables.discard("TIPHYS_ONLY_ASKS")  # This is a value of sql_mode.
+    assert variables == {key for key in documented_keys() if re.match("(TIPHYS|STEP|S3)_", key)}
+
+
+def test_settings_page_has_every_key_that_templates_or_steps_read(source: str) -> None:
+    referenced = re.findall(r"(?:configMap|secret)KeyRef:\n(?: +name: .+\n)? +key: ([\w-]+)\n", source)
+    constants = re.findall(r"^(?:\w+, )*(?:\w+_)?SETTINGS?(?:, \w+)* = (\"[a-z].*)", source, re.MULTILINE)
+    installed = yaml.safe_load((PROJECT / "manifests" / "base" / "settings.yaml").read_text())["data"]
+    keys = {*referenced, *installed, *re.findall(r'"([\w-]+)"', " ".join(constants))}
+    assert {"accessKey", "clone-networks", "argo-ui-url"} <= keys
+    page = settings_page([])
+    assert [key for key in sorted(keys) if f"`{key}`" not in page] == []
+
+
 def exists(link: str, origin: Path) -> bool:
     """Return whether a link in the file `origin` points to an existing file and heading."""
     name, _, anchor = link.partition("#")
@@ -124,9 +171,18 @@ def test_pages_named_in_source_exist() -> None:
     assert [(path, link) for path, link in named if not exists(link, PROJECT / "README.md")] == []
 
 
-def test_the_readme_lists_every_page() -> None:
-    readme = (PROJECT / "README.md").read_text()
-    assert [page.name for page in (PROJECT / "docs").glob("*.md") if f"(docs/{page.name})" not in readme] == []
+def test_index_and_navigation_have_the_same_pages_in_each_part() -> None:
+    navigation = yaml.safe_load((PROJECT / "mkdocs.yml").read_text().partition("\nnav:\n")[2])
+    parts = {
+        title: {page.replace("repository/", "../") for page in pages if isinstance(page, str)}
+        for part in navigation
+        for title, pages in part.items()
+    }
+    sections = (PROJECT / "docs" / "README.md").read_text().split("\n## ")[1:]
+    assert {text.partition("\n")[0]: set(re.findall(r"\]\(([^)#]+)", text)) for text in sections} == parts
+    assert re.findall(r"^\| \[([\w ]+)\]", (PROJECT / "README.md").read_text(), re.MULTILINE) == list(parts)
+    listed = {"README.md"}.union(*parts.values())
+    assert [page.name for page in (PROJECT / "docs").glob("*.md") if page.name not in listed] == []
 
 
 @every_page

@@ -113,6 +113,6 @@ def test_invalid_endpoint_is_reported_without_its_password(endpoint: str, shown:
 
 
 def test_docs_list_every_setting() -> None:
-    page = (Path(__file__).parents[2] / "docs" / "s3.md").read_text()
+    page = (Path(__file__).parents[2] / "docs" / "settings.md").read_text()
     for variable in VARIABLES:
         assert f"| `{variable.key}` | {variable.help} |" in page, variable

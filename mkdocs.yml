@@ -1,0 +1,106 @@
+site_name: Tiphys
+site_description: MySQL runbooks for Argo
+site_dir: build/site
+strict: true
+
+# The pages also render on GitHub, so they use no syntax of MkDocs.
+markdown_extensions:
+  - pymdownx.highlight:
+      default_lang: sh
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+      toc_depth: 3
+      # The same anchors as on GitHub.
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
+
+theme:
+  name: material
+  font: false # Web fonts would be loaded from another host.
+  features:
+    - content.code.copy
+    - navigation.footer
+    - navigation.tabs
+    - search.highlight
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+      toggle: {icon: material/weather-night, name: Switch to dark mode}
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+      toggle: {icon: material/weather-sunny, name: Switch to light mode}
+
+extra_css: [site/extra.css]
+hooks: [docs/site/hooks.py]
+exclude_docs: |
+  *.py
+  __pycache__/
+not_in_nav: repository/*
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+# docs/README.md lists the same pages for readers on GitHub.
+nav:
+  - Start:
+      - Overview: README.md
+      - quickstart.md
+      - concepts.md
+      - production-checklist.md
+  - Install:
+      - install.md
+      - helm.md
+      - kustomize.md
+      - teams.md
+      - s3.md
+      - tls.md
+      - upgrade.md
+  - Back up:
+      - backups.md
+      - physical-backups.md
+      - binlogs.md
+      - verify.md
+      - prune.md
+  - Recover:
+      - which-recovery.md
+      - wrong-rows.md
+      - undo-transaction.md
+      - recover-table.md
+      - restore.md
+      - physical-restore.md
+      - point-in-time.md
+      - disaster-recovery.md
+  - Operate:
+      - safety.md
+      - operations.md
+      - gitops.md
+      - check-cluster.md
+      - fleet.md
+      - incident-report.md
+      - notifications.md
+      - webhook.md
+      - alerts.md
+      - troubleshooting.md
+  - Drill:
+      - failover-drill.md
+      - node-drain-drill.md
+      - game-day.md
+      - reports.md
+  - Reference:
+      - runbooks.md
+      - commands.md
+      - settings.md
+      - metrics.md
+      - rights.md
+      - formats.md
+      - replay-rules.md
+      - tested-with.md
+      - benchmarks.md
+  - Develop:
+      - architecture.md
+      - python-api.md
+      - repository/CONTRIBUTING.md
+      - repository/CHANGELOG.md
