@@ -94,7 +94,7 @@ nav:
       - commands.md
       - settings.md
       - metrics.md
-      - rights.md
+      - RBAC: rights.md
       - formats.md
       - replay-rules.md
       - tested-with.md

@@ -49,7 +49,9 @@
     except `drills`.
   config-map: tiphys-settings
   keys:
-    drills: The [kill switch](safety.md#stopping-a-run). `off` aborts and refuses drills. An absent key means `on`.
+    drills: >-
+      The [kill switch](safety.md#stopping-a-run). `off`, or any other value except `on`, aborts and refuses drills. An
+      absent key means `on`.
     max-concurrent-runs: The number of [slots](safety.md#locks) for work across all clusters.
     max-concurrent-dry-runs: The number of slots for dry runs.
     mysql-tls-verify: "`on` [verifies the certificates](tls.md) of MySQL servers and Routers."

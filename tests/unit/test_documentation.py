@@ -172,11 +172,10 @@ def test_pages_named_in_source_exist() -> None:
 
 
 def test_index_and_navigation_have_the_same_pages_in_each_part() -> None:
-    navigation = yaml.safe_load((PROJECT / "mkdocs.yml").read_text().partition("\nnav:\n")[2])
+    navigation = (PROJECT / "mkdocs.yml").read_text().partition("\nnav:")[2].replace("repository/", "../")
     parts = {
-        title: {page.replace("repository/", "../") for page in pages if isinstance(page, str)}
-        for part in navigation
-        for title, pages in part.items()
+        text.partition(":")[0]: set(re.findall(r"\S+\.md", text)) - {"README.md"}
+        for text in navigation.split("\n  - ")[1:]
     }
     sections = (PROJECT / "docs" / "README.md").read_text().split("\n## ")[1:]
     assert {text.partition("\n")[0]: set(re.findall(r"\]\(([^)#]+)", text)) for text in sections} == parts
