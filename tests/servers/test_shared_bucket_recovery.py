@@ -28,7 +28,7 @@ from steps.s3.settings import Settings
 from steps.verify_backup.objects import check_objects
 from tiphys.runs.s3 import open_bucket
 
-DOCS = Path(__file__).parents[2] / "docs" / "shared-buckets.md"
+DOCS = Path(__file__).parents[2] / "docs" / "prune.md"
 TABLE = "CREATE TABLE app.t (id INT PRIMARY KEY)"
 
 
