@@ -60,6 +60,13 @@ def standalone_server(second_server: Server) -> Server:
     return second_server
 
 
+@pytest.fixture(name="connection")
+def standalone_connection(server: Server) -> Iterator[Any]:
+    """A connection to the server of `standalone_server`, which the test module must also import."""
+    with session(STANDALONE, 3306, ROOT, read_timeout=120) as opened:
+        yield opened
+
+
 @contextmanager
 def lone_server(folder: Path, address: str) -> Iterator[Server]:
     """Run a server that is not in a replication group."""

@@ -18,6 +18,7 @@ from steps.archive_binlogs.lineage import HistoryForked
 from steps.archive_binlogs.members import read_logs
 from steps.archive_binlogs.monitor import Monitor
 from steps.backup.step import back_up
+from steps.binlogs.archive import archives_of
 from steps.binlogs.piece_file import open_piece
 from steps.binlogs.plan import RecoveryTarget, plan_recovery
 from steps.binlogs.replay import executed
@@ -173,3 +174,7 @@ def reset_gtids(server):
     """Reset the GTIDs of a single-member group, so that they start at 1 again."""
     sql(server, "STOP GROUP_REPLICATION", "RESET BINARY LOGS AND GTIDS")
     server.join(bootstrap=True)
+
+
+def histories(shop):
+    return archives_of(shop.bucket, "tiphys", shop.name)

@@ -7,6 +7,7 @@ import time
 from typing import Any
 
 from apiserver_help import object_of
+from book_help import make_book
 from mysql_group import FORGET, REGISTER, ROOT, Server
 from waiting import eventually
 
@@ -32,6 +33,16 @@ class Kubelet(threading.Thread):
         self.servers = {f"demo-{number}": server for number, server in enumerate(servers)}
         self._over = threading.Event()
         self._number = 0
+
+    def create_cluster(self, **spec: Any) -> None:
+        """Create the InnoDBCluster `demo` with its Secret and pods, and the drill journal."""
+        make_book(self.kube)
+        login = {"rootUser": "root", "rootPassword": ROOT.password}
+        self.kube.create("secrets", object_of("Secret", "demo-secret", stringData=login))
+        spec = {"secretName": "demo-secret", "instances": 3, "router": {"instances": 0}, **spec}
+        self.kube.create("innodbclusters", object_of("InnoDBCluster", "demo", "mysql.oracle.com/v2", spec=spec))
+        for name in self.servers:
+            self.create_pod(name)
 
     def create_pod(self, name: str) -> None:
         labels = {"mysql.oracle.com/cluster": "demo", "component": "mysqld"}

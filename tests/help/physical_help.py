@@ -18,6 +18,7 @@ from steps.physical.donor_session import CLONE_LOCK
 from steps.physical.protocol import START
 from steps.physical.recorder import Recorder
 from steps.physical.stored import PhysicalBackup
+from steps.s3.inventory import list_uploads
 from tiphys.local.mysql import packages as mysql_packages
 
 KEY = {"TIPHYS_BACKUP_KEY": base64.b64encode(bytes(range(32))).decode()}
@@ -132,3 +133,7 @@ def s3_environment(bucket):
 
 def gtids(address):
     return sql(address, "SELECT @@gtid_executed")[0][0].replace("\n", "")
+
+
+def leftovers(bucket, cluster):
+    return [key for key in bucket.keys("") if f"/{cluster}-" in key] + list_uploads(bucket, "")

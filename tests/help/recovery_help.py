@@ -43,6 +43,13 @@ def copy(second_server, server):
     return second_server
 
 
+@pytest.fixture(scope="module")
+def standalone(second_server):
+    """The shared standalone server, reset before and after the module."""
+    with borrowed(second_server) as server:
+        yield server
+
+
 @pytest.fixture
 def source(server, archive_bucket):
     """The shared MySQL server, set up as a cluster with a binlog archive and an empty schema `app`."""

@@ -5,9 +5,11 @@ from __future__ import annotations
 import hashlib
 import json
 import re
+import shutil
 from pathlib import Path
 from typing import Any
 
+import pytest
 import zstandard
 from killing import Killed
 from mysql_group import MEMBER, ROOT
@@ -19,7 +21,7 @@ from steps.mysql.connection import query
 from steps.restore.rows import Target
 from steps.restore.step import RestoreOutputs, restore_from
 
-VECTOR = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
+SAMPLE_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 SUMS = {
     "shop.customer": 2820272405,
     "shop.orders": 3656933838,
@@ -30,7 +32,7 @@ SUMS = {
 """Table checksums after MySQL Shell itself loads the sample dump (see the dump's README)."""
 
 
-def restore(folder: Path = VECTOR, **options: Any) -> RestoreOutputs:
+def restore(folder: Path = SAMPLE_DUMP, **options: Any) -> RestoreOutputs:
     options = {"name": "vector", "only": [], "parallel": 2, **options}
     return restore_from(FolderSource(folder), Target(MEMBER, ROOT), **options)
 
@@ -158,3 +160,9 @@ def assert_restored(connection: Any) -> None:
     assert "GRANT SELECT, INSERT ON `shop`.* TO `shopper`@`%`" in [
         row[0] for row in query(connection, "SHOW GRANTS FOR shopper")
     ]
+
+
+@pytest.fixture
+def dump(tmp_path: Path) -> Path:
+    """A copy of the sample dump that the test may change."""
+    return Path(shutil.copytree(SAMPLE_DUMP, tmp_path / "dump"))

@@ -6,7 +6,7 @@ from uuid import uuid4
 import boto3
 import pytest
 from apiserver_help import ApiServer
-from backup_server import test_address, versity_bucket
+from backup_server import clear_bucket, test_address, versity_bucket
 from s3_faults import faulty_s3
 
 from steps.s3.bucket import Bucket
@@ -36,11 +36,24 @@ def kube(api):
         yield client
 
 
+@pytest.fixture(name="kube")
+def own_kube(own_api):
+    """A client of `own_api`. A test module that imports this fixture gets it in place of the usual `kube`."""
+    with own_api.connect() as client:
+        yield client
+
+
 @pytest.fixture(scope="module")
 def bucket(versitygw, tmp_path_factory):
     """A bucket on versitygw that is empty when the module starts."""
     with versity_bucket(tmp_path_factory.mktemp("s3"), test_address(S3_NETWORK, 40)) as created:
         yield created
+
+
+@pytest.fixture(name="bucket")
+def cleared_bucket(bucket):
+    """The module's bucket, emptied before each test. A module that imports this fixture gets it as `bucket`."""
+    return clear_bucket(bucket)
 
 
 @pytest.fixture

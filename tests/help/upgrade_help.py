@@ -8,9 +8,8 @@ from typing import Any
 
 import pytest
 from apiserver_help import object_of
-from book_help import make_book
 from group_kubelet import Kubelet
-from mysql_group import ROOT, Server
+from mysql_group import Server
 from waiting import eventually
 
 from steps.kube.client import Kube
@@ -81,17 +80,11 @@ def platform(group: list[Server], kube: Kube, monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr(restart, "UNRECOVERABLE_SECONDS", 1.0)
     simulator = Platform(kube, group)
     if kube.find("innodbclusters", "demo") is None:
-        make_book(kube)
-        login = {"rootUser": "root", "rootPassword": ROOT.password}
-        kube.create("secrets", object_of("Secret", "demo-secret", stringData=login))
-        spec = {"secretName": "demo-secret", "instances": 3, "version": "9.7.3", "router": {"instances": 0}}
-        kube.create("innodbclusters", object_of("InnoDBCluster", "demo", "mysql.oracle.com/v2", spec=spec))
         labels = {"a": "b"}
         template = {"metadata": {"labels": labels}, "spec": {"containers": containers("9.7.3")}}
         servers = {"selector": {"matchLabels": labels}, "serviceName": "demo", "template": template, "replicas": 3}
         kube.create("statefulsets", object_of("StatefulSet", "demo", "apps/v1", spec=servers))
-        for name in simulator.servers:
-            simulator.create_pod(name)
+        simulator.create_cluster(version="9.7.3")
     simulator.start()
     before = signal.getsignal(signal.SIGTERM)
     yield simulator

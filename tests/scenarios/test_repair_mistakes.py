@@ -4,7 +4,6 @@ Clients keep writing during the repairs. Run pytest with `-s` to see the command
 Set `TIPHYS_KILL_SEED` to reproduce the points at which a step is killed.
 """
 
-import base64
 import csv
 import os
 import random
@@ -19,6 +18,7 @@ from datetime import UTC, datetime
 from functools import partial
 
 import pytest
+from backup_keys import new_key
 from cluster_health import topology, wait_until_healthy
 from platform_run import TIPHYS, kill_server, wait_for
 from run_steps import step_of
@@ -38,10 +38,6 @@ KILLS_PER_RUN = (4, 4, 2)
 
 Argo retries a step three times. A fourth kill therefore fails the run, and the test submits the command again.
 """
-
-
-def random_key():
-    return base64.b64encode(os.urandom(32)).decode()
 
 
 def output(done, name):
@@ -220,7 +216,7 @@ def repairs(platform, tmp_path_factory):
     kube = platform.kube
     platform.succeeds("deploy-cluster", cluster=CLUSTER, servers=3, routers=1, mycnf="sync_binlog=0")
     archive, repairs = Shop(platform, CLUSTER).archive, Repairs(platform, tmp_path_factory.mktemp("reports"))
-    secret = {"metadata": {"name": "tiphys-backup-key"}, "stringData": {"key": random_key()}}
+    secret = {"metadata": {"name": "tiphys-backup-key"}, "stringData": {"key": new_key()}}
     kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", **secret})
     try:
         platform.succeeds("backup", cluster=CLUSTER)
@@ -243,5 +239,5 @@ def test_printed_commands_repair_the_mistake_and_the_tables_equal_the_ledger(rep
     repairs.assert_equals_ledger()
     rows = sum(map(len, repairs.shop.ledger.values()))
     repairs.figures.append(f"  all three servers have exactly the {rows} rows of the ledger")
-    locked_out = repairs.run(f"tiphys binlogs list -c {CLUSTER}", None, TIPHYS_BACKUP_KEY=random_key())
+    locked_out = repairs.run(f"tiphys binlogs list -c {CLUSTER}", None, TIPHYS_BACKUP_KEY=new_key())
     assert locked_out.returncode and "key" in locked_out.stderr, "the archive is not encrypted"

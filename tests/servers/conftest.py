@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from mysql_group import MEMBER, THREE, Server, as_new, group_as_new, mysql_group
-from recovery_help import archive_bucket, archive_client, copy, second_server, source
+from recovery_help import archive_bucket, archive_client, copy, second_server, source, standalone
 from rerun_help import pytest_runtest_setup
 from server_fixtures import api, bucket, empty_bucket, faulty, kube, moto_bucket, moto_client, own_api, own_moto_bucket
 
@@ -33,6 +33,7 @@ __all__ = [
     "pytest_runtest_setup",
     "second_server",
     "source",
+    "standalone",
 ]
 
 HERE = Path(__file__).parent

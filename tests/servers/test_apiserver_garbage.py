@@ -2,28 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
 from apiserver_help import ApiServer, config_map
-from kubernetes import client, config
+from kubernetes import client
 from kubernetes.client.rest import ApiException
+from official_client import NAMESPACE
+from official_client import core as core  # Imported as a pytest fixture.
 from waiting import eventually
 
 from tiphys.local.api.registry import by_plural
 from tiphys.local.apiserver.lifecycle import copy_of
 from tiphys.local.apiserver.store import Store
-
-NAMESPACE = "default"
-
-
-@pytest.fixture
-def core(api: ApiServer) -> Iterator[client.CoreV1Api]:
-    with config.new_client_from_config(str(api.settings.kubeconfig)) as api_client:
-        created = client.CoreV1Api(api_client)
-        yield created
-        created.delete_collection_namespaced_config_map(NAMESPACE)
 
 
 def create(

@@ -5,30 +5,22 @@ from __future__ import annotations
 import json
 import threading
 import urllib.request
-from collections.abc import Iterator
 from http.client import HTTPResponse
 from pathlib import Path
 from typing import Any
 
 import pytest
 from apiserver_help import ApiServer, config_map
-from kubernetes import client, config, watch
+from kubernetes import client, watch
 from kubernetes.client.rest import ApiException
+from official_client import NAMESPACE
+from official_client import core as core  # Imported as a pytest fixture.
 
 from tiphys.local.api.registry import by_plural
 from tiphys.local.apiserver import watches
 from tiphys.local.apiserver.store import Store
 
-NAMESPACE = "default"
 MAPS = f"/api/v1/namespaces/{NAMESPACE}/configmaps"
-
-
-@pytest.fixture
-def core(api: ApiServer) -> Iterator[client.CoreV1Api]:
-    with config.new_client_from_config(str(api.settings.kubeconfig)) as api_client:
-        created = client.CoreV1Api(api_client)
-        yield created
-        created.delete_collection_namespaced_config_map(NAMESPACE)
 
 
 def stream(api: ApiServer, query: str) -> HTTPResponse:

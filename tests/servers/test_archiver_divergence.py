@@ -5,11 +5,10 @@ from contextlib import closing
 
 import pytest
 from backup_server import test_address
-from binlog_help import Archived, sql
+from binlog_help import Archived, histories, sql
 from mysql_group import GROUP, mysql_group
 from waiting import eventually
 
-from steps.binlogs.archive import archives_of
 from steps.binlogs.piece_file import open_file
 
 
@@ -37,10 +36,6 @@ def archived_notes(archive, *notes):
         with open_file(archive.bucket, piece, None) as file:
             content += file.read()
     return [content.count(f"<{note}>".encode()) for note in notes]
-
-
-def histories(shop):
-    return archives_of(shop.bucket, "tiphys", shop.name)
 
 
 def avoided(capsys):

@@ -8,14 +8,12 @@ from datetime import UTC, datetime
 
 import pytest
 from backup_server import test_address, wait_for_a_free_name
-from binlog_help import Archived, purge, reset_gtids, sql
+from binlog_help import Archived, histories, purge, reset_gtids, sql
 from mysql_group import ROOT, as_new, mysql_group
-from recovery_help import borrowed
 from waiting import eventually
 
 from steps.archive_binlogs.history import open_history
 from steps.archive_binlogs.members import read_logs
-from steps.binlogs.archive import archives_of
 from steps.binlogs.plan import RecoveryTarget
 from steps.binlogs.spans import span_of
 from steps.dumps.catalog import read_catalog
@@ -35,12 +33,6 @@ def source(tmp_path_factory):
         yield servers[0]
 
 
-@pytest.fixture(scope="module")
-def copy(second_server):
-    with borrowed(second_server) as server:
-        yield server
-
-
 @pytest.fixture
 def shop(source, bucket):
     as_new(source)
@@ -58,15 +50,13 @@ def overtake(shop, gtids):
     assert shop.executed().contains(gtids)
 
 
-def recovered(shop, copy, backup="latest", **target):
-    as_new(copy)
-    sql(copy, "RESET BINARY LOGS AND GTIDS")
-    recover(Target(copy.address, ROOT), find_plan(shop.bucket, backup, shop.name, "tiphys", RecoveryTarget(**target)))
-    return [number for (number,) in sql(copy, "SELECT id FROM shop.t ORDER BY id")]
-
-
-def histories(shop):
-    return archives_of(shop.bucket, "tiphys", shop.name)
+def recovered(shop, standalone, backup="latest", **target):
+    as_new(standalone)
+    sql(standalone, "RESET BINARY LOGS AND GTIDS")
+    recover(
+        Target(standalone.address, ROOT), find_plan(shop.bucket, backup, shop.name, "tiphys", RecoveryTarget(**target))
+    )
+    return [number for (number,) in sql(standalone, "SELECT id FROM shop.t ORDER BY id")]
 
 
 def backup_named(shop, name):
@@ -77,8 +67,8 @@ def status(shop):
     return read_binlog_status(shop.bucket, shop.resource, read_catalog(shop.bucket).backups, datetime.now(UTC))
 
 
-def verified(shop, name, copy):
-    scratch = Target(copy.address, ROOT)
+def verified(shop, name, standalone):
+    scratch = Target(standalone.address, ROOT)
     return check_archive(shop.bucket, backup_named(shop, name), scratch, lambda: (shop.addresses, ROOT))
 
 
@@ -96,7 +86,7 @@ def restart(server, prepare):
 
 
 @pytest.mark.soak
-def test_gtid_reset_during_archiving_starts_history_that_needs_a_backup(shop, copy):
+def test_gtid_reset_during_archiving_starts_history_that_needs_a_backup(shop, standalone):
     first = shop.back_up()
     with shop.archiving_across_forks():
         archived = insert(shop, 1)
@@ -106,21 +96,21 @@ def test_gtid_reset_during_archiving_starts_history_that_needs_a_backup(shop, co
     fork = old.history.ended_by
     assert (new.history.parent, new.history.begun_by) == (old.history.name, fork)
     assert status(shop).needs_backup and status(shop).fork == fork
-    assert "no longer follows" in verified(shop, first, copy).problem
+    assert "no longer follows" in verified(shop, first, standalone).problem
 
     with pytest.raises(Refused, match=r"forked.*submit backup.*set until=") as refusal:
         shop.plan()
     advised = datetime.fromisoformat(str(refusal.value).rpartition("until=")[2].rstrip("."))
-    assert recovered(shop, copy, until=advised) == [1]
+    assert recovered(shop, standalone, until=advised) == [1]
 
     assert backup_named(shop, shop.back_up()).gtid_executed == ""
     insert(shop, 2)
     catch_up(shop)
     assert not status(shop).needs_backup and len(histories(shop)) == 2
-    assert recovered(shop, copy) == [1, 2]
+    assert recovered(shop, standalone) == [1, 2]
 
 
-def test_gtid_reset_while_archiver_is_down_is_detected_after_reuse(shop, copy):
+def test_gtid_reset_while_archiver_is_down_is_detected_after_reuse(shop, standalone):
     first = shop.back_up()
     wait_for_a_free_name()
     reused = insert(shop, 1)
@@ -132,7 +122,7 @@ def test_gtid_reset_while_archiver_is_down_is_detected_after_reuse(shop, copy):
     assert span_of(backup_named(shop, after_fork), old) is None, "although the archive has all of its GTIDs"
     overtake(shop, old.last.known)
     insert(shop, 3)
-    found = verified(shop, first, copy)
+    found = verified(shop, first, standalone)
     assert "different transactions" in found.problem and found.rpo_seconds is None
 
     catch_up(shop)
@@ -140,11 +130,11 @@ def test_gtid_reset_while_archiver_is_down_is_detected_after_reuse(shop, copy):
     assert status(shop).backup == after_fork and status(shop).has_forked(catalog.at)
     assert history_values(old, catalog, newest=False)["state"] == "ended"
     assert "after a fork" in "".join(history_lines(new, catalog, newest=True))
-    assert recovered(shop, copy) == [1, 2, 3]
+    assert recovered(shop, standalone) == [1, 2, 3]
     (gtid,) = reused
     with pytest.raises(Refused, match=f"reused GTIDs.*{after_fork}.*{first}"):
-        recovered(shop, copy, until_gtid=gtid)
-    assert recovered(shop, copy, first, until_gtid=gtid) == [1]
+        recovered(shop, standalone, until_gtid=gtid)
+    assert recovered(shop, standalone, first, until_gtid=gtid) == [1]
 
 
 @pytest.mark.soak
@@ -172,7 +162,7 @@ def test_gtid_reset_and_reuse_between_two_polls_is_detected(shop):
 
 
 @pytest.mark.soak
-def test_restart_purge_and_reset_with_same_gtids_continue_the_history(shop, copy):
+def test_restart_purge_and_reset_with_same_gtids_continue_the_history(shop, standalone):
     shop.back_up()
     with shop.archiving_across_forks():
         insert(shop, 1)
@@ -185,13 +175,15 @@ def test_restart_purge_and_reset_with_same_gtids_continue_the_history(shop, copy
     shop.primary.join(bootstrap=True)
     insert(shop, 3)
     catch_up(shop)
-    assert len(histories(shop)) == 1 and recovered(shop, copy) == [1, 2, 3]
+    assert len(histories(shop)) == 1 and recovered(shop, standalone) == [1, 2, 3]
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("overtaken", [False, True])
 @pytest.mark.parametrize("archived", [False, True])
-def test_a_backup_of_transactions_that_a_rollback_lost_is_not_continued(shop, copy, tmp_path, archived, overtaken):
+def test_a_backup_of_transactions_that_a_rollback_lost_is_not_continued(
+    shop, standalone, tmp_path, archived, overtaken
+):
     data = shop.primary.folder / "data"
     shop.back_up()
     insert(shop, 1)
@@ -208,15 +200,15 @@ def test_a_backup_of_transactions_that_a_rollback_lost_is_not_continued(shop, co
     catch_up(shop)
     assert len(histories(shop)) == 1 + archived and status(shop).backup != lost.name
     if archived:
-        assert recovered(shop, copy, until=histories(shop)[1].history.ended_by.after) == [1, 2]
+        assert recovered(shop, standalone, until=histories(shop)[1].history.ended_by.after) == [1, 2]
         shop.back_up()
     insert(shop, 3)
     catch_up(shop)
-    assert recovered(shop, copy) == [1, 3]
+    assert recovered(shop, standalone) == [1, 3]
 
 
 @pytest.mark.soak
-def test_fork_missed_by_older_archiver_is_detected_and_splits_backups(shop, copy):
+def test_fork_missed_by_older_archiver_is_detected_and_splits_backups(shop, standalone):
     first = shop.back_up()
     wait_for_a_free_name()
     insert(shop, 1)
@@ -234,4 +226,4 @@ def test_fork_missed_by_older_archiver_is_detected_and_splits_backups(shop, copy
         for name in (first, after_fork)
     }
     assert spans == {first: [False, True], after_fork: [True, False]}
-    assert recovered(shop, copy) == [1, 2]
+    assert recovered(shop, standalone) == [1, 2]

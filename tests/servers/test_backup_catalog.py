@@ -7,18 +7,13 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
-from backup_server import clear_bucket
+from server_fixtures import cleared_bucket as cleared_bucket  # Imported as a pytest fixture.
 
 from steps.dumps.catalog import HEAD_BYTES, find_backup, finished_backups, read_catalog
 from steps.dumps.json_head import head_of
 from steps.dumps.manifest import File, Manifest
 from steps.errors import BadParameters, StepError
 from steps.s3.bucket import Bucket
-
-
-@pytest.fixture
-def bucket(bucket: Bucket) -> Bucket:
-    return clear_bucket(bucket)
 
 
 def put(

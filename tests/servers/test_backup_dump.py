@@ -18,6 +18,7 @@ import pytest
 import zstandard
 from backup_server import unique_cluster
 from mysql_group import MEMBER, ROOT, Server
+from sample_dump import SAMPLE_DUMP
 
 from steps.backup.step import back_up
 from steps.dumps import ddl_writer, layout
@@ -30,7 +31,6 @@ from steps.mysql.connection import query, quoted
 from steps.mysql.topology import majority_topology, read_views
 from steps.s3.bucket import Bucket
 
-REFERENCE_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 SUMS = {"customer": 2820272405, "orders": 3656933838, "log_unique": 2899731556, "code": 3554093661, "vacant": 0}
 
 
@@ -123,10 +123,10 @@ def shop(
     with plain_connection() as connection:
         fill_from(
             connection,
-            {file.name: file.read_bytes() for file in REFERENCE_DUMP.iterdir()},
+            {file.name: file.read_bytes() for file in SAMPLE_DUMP.iterdir()},
             tmp_path_factory.mktemp("v"),
         )
-        for statement in statements((REFERENCE_DUMP / "@.users.sql").read_text()):
+        for statement in statements((SAMPLE_DUMP / "@.users.sql").read_text()):
             query(connection, statement)
         query(connection, "ANALYZE TABLE shop.customer, shop.orders, shop.code, shop.log_unique, shop.vacant")
     return dumped(moto_bucket, "shop")
@@ -140,7 +140,7 @@ def test_reference_dump_loads_with_the_expected_checksums(
 
 def test_file_names_match_mysql_shell(shop: tuple[Manifest, dict[str, bytes]]) -> None:
     manifest, files = shop
-    assert set(files) - {MANIFEST} == {file.name for file in REFERENCE_DUMP.iterdir()} - {"README.md"}
+    assert set(files) - {MANIFEST} == {file.name for file in SAMPLE_DUMP.iterdir()} - {"README.md"}
     assert Manifest.parse(files[MANIFEST]) == manifest and manifest.include == ("shop",)
 
 
@@ -153,7 +153,7 @@ def rows_by_table(files: dict[str, bytes]) -> dict[str, list[bytes]]:
 
 
 def test_row_bytes_match_mysql_shell(shop: tuple[Manifest, dict[str, bytes]]) -> None:
-    theirs = rows_by_table({file.name: file.read_bytes() for file in REFERENCE_DUMP.iterdir()})
+    theirs = rows_by_table({file.name: file.read_bytes() for file in SAMPLE_DUMP.iterdir()})
     ours = rows_by_table(shop[1])
     assert {table: len(rows) for table, rows in ours.items()} == shop[0].tables["shop"]
     for table in theirs:
@@ -168,14 +168,14 @@ def without_header(text: bytes, *left_out: str) -> str:
 
 
 def test_definitions_match_mysql_shell(shop: tuple[Manifest, dict[str, bytes]]) -> None:
-    for file in REFERENCE_DUMP.glob("*.sql"):
+    for file in SAMPLE_DUMP.glob("*.sql"):
         if file.name != "@.users.sql":
             assert without_header(shop[1][file.name]) == without_header(file.read_bytes()), file.name
 
 
 def test_metadata_matches_mysql_shell(shop: tuple[Manifest, dict[str, bytes]]) -> None:
     manifest, files = shop
-    for file in REFERENCE_DUMP.glob("*.json"):
+    for file in SAMPLE_DUMP.glob("*.json"):
         theirs, ours = json.loads(file.read_bytes()), json.loads(files[file.name])
         assert [key for key in ours if key != "tiphysNamespace"] == list(theirs), file.name
         if file.name == "@.json":

@@ -5,7 +5,6 @@ Each operation must either succeed, or fail with a clear error and leave nothing
 
 from __future__ import annotations
 
-import base64
 import json
 import os
 from collections.abc import Iterator
@@ -14,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from backup_keys import new_key
 from backup_server import alone
 from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from installation_help import US, in_our_pod
@@ -373,10 +373,6 @@ def test_restore_detects_a_corrupted_download(
         restore(target, S3Source(proxied, "sound/"), manifest.name)
     assert not isinstance(caught.value, Temporary)
     assert not looks_complete(target)
-
-
-def new_key() -> str:
-    return base64.b64encode(os.urandom(32)).decode()
 
 
 @pytest.mark.usefixtures("no_backups")

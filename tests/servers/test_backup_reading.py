@@ -21,6 +21,7 @@ import mysql.connector
 import pytest
 import zstandard
 from backup_server import STANDALONE, alone, unique_cluster
+from backup_server import standalone_connection as standalone_connection  # Imported as a pytest fixture.
 from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from mysql_group import ROOT, Server
 from waiting import eventually
@@ -41,12 +42,6 @@ from steps.errors import BadParameters, StepError, Temporary
 from steps.mysql.connection import query, session
 from steps.restore.rows import Target
 from steps.s3.bucket import Bucket
-
-
-@pytest.fixture
-def connection(server: Server) -> Iterator[Any]:
-    with session(STANDALONE, 3306, ROOT, read_timeout=120) as opened:
-        yield opened
 
 
 def backed_up(bucket: Bucket, *include: str, **options: Any) -> Manifest:

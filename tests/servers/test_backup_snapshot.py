@@ -10,8 +10,9 @@ from typing import Any
 
 import pytest
 from backup_server import STANDALONE
+from backup_server import standalone_connection as standalone_connection  # Imported as a pytest fixture.
 from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
-from mysql_group import ROOT, Server
+from mysql_group import ROOT
 from waiting import FastClock, eventually
 
 from steps.backup import snapshot
@@ -20,12 +21,6 @@ from steps.errors import Temporary
 from steps.mysql.connection import query, session
 
 WRITERS = 3
-
-
-@pytest.fixture
-def connection(server: Server) -> Iterator[Any]:
-    with session(STANDALONE, 3306, ROOT, read_timeout=120) as opened:
-        yield opened
 
 
 @pytest.fixture

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from apiserver_help import object_of
 from book_help import make_book
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -42,11 +43,6 @@ READY = [{"type": "Ready", "status": "True"}]
 ONLINE = {"cluster": {"status": "ONLINE", "onlineInstances": 3}}
 
 pytestmark = pytest.mark.timeout(900)
-
-
-def object_of(kind: str, name: str, version: str = "v1", **fields: Any) -> dict[str, Any]:
-    labels = fields.pop("labels", {})
-    return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "labels": labels}, **fields}
 
 
 @dataclass

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer
+from server_fixtures import own_kube as own_kube  # Imported as a pytest fixture.
 from waiting import eventually
 
 from steps.deploy_cluster.step import deploy_cluster
@@ -17,12 +16,6 @@ from steps.mysql.innodbcluster import ClusterRequest, new_cluster, root_secret
 
 REJECTION = "version 99.0.0 must be between 8.0.27 and 9.1.0"
 """The message with which Oracle's operator rejects an unsupported version."""
-
-
-@pytest.fixture
-def kube(own_api: ApiServer) -> Iterator[Kube]:
-    with own_api.connect() as kube:
-        yield kube
 
 
 def refuse(kube: Kube, cluster: dict[str, Any], *, event: bool = True) -> None:

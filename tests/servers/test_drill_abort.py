@@ -35,7 +35,7 @@ from steps.mysql.topology import Topology, majority_topology, read_views
 from steps.termination import stop_on_sigterm
 
 # The driver does not close the socket of a lost connection, which causes a warning during garbage collection.
-pytestmark = pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
+pytestmark = pytest.mark.filterwarnings("ignore:unclosed <(ssl.SSLSocket|socket.socket):ResourceWarning")
 HOST = own_subnet(74)
 
 

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer
 from book_help import make_book
+from server_fixtures import own_kube as own_kube  # Imported as a pytest fixture.
 
 from steps.errors import BadParameters, StepError
 from steps.kube import cordon
@@ -15,12 +14,6 @@ from steps.kube.client import Kube
 from steps.locks import cluster_lock, journal
 from steps.reap.step import reap
 from steps.undo import step as undo
-
-
-@pytest.fixture
-def kube(own_api: ApiServer) -> Iterator[Kube]:
-    with own_api.connect() as client:
-        yield client
 
 
 def make_cluster(kube: Kube, name: str) -> None:

@@ -55,7 +55,6 @@ def kube(first: Exception) -> Kube:
     return cast(Kube, FailsOnce(first))
 
 
-@pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")
 @pytest.mark.parametrize("first", [ValueError("no JSON"), Temporary("no answer")])
 def test_kill_switch_is_read_again_after_an_error(first: Exception) -> None:
     switch = KillSwitch(kube(first))
@@ -64,7 +63,6 @@ def test_kill_switch_is_read_again_after_an_error(first: Exception) -> None:
     assert "disabled by the kill switch" in switch.reason
 
 
-@pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")
 def test_pods_are_sampled_again_after_an_error() -> None:
     pods = PodSampler(kube(ValueError("no JSON")), "demo", Clock())
     pods.start()
@@ -93,7 +91,6 @@ def gibberish() -> Iterator[tuple[str, int]]:
         thread.join(10)
 
 
-@pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")
 def test_invalid_handshake_gives_no_view_and_is_retried(gibberish: tuple[str, int]) -> None:
     samples: list[MemberSample] = []
     member = MemberSampler("demo-0", lambda: gibberish[0], ROOT, Clock(), samples.append, gibberish[1])

@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 from apiserver_help import object_of
-from book_help import make_book
 from group_kubelet import Kubelet, primary, started
 from mysql_group import ROOT, Server
 from waiting import eventually
@@ -34,13 +33,7 @@ pytestmark = pytest.mark.timeout(900)
 def kubelet(group: list[Server], kube: Kube) -> Iterator[Kubelet]:
     simulator = Kubelet(kube, group)
     if kube.find("innodbclusters", "demo") is None:
-        make_book(kube)
-        login = {"rootUser": "root", "rootPassword": ROOT.password}
-        kube.create("secrets", object_of("Secret", "demo-secret", stringData=login))
-        spec = {"secretName": "demo-secret", "instances": 3, "router": {"instances": 0}}
-        kube.create("innodbclusters", object_of("InnoDBCluster", "demo", "mysql.oracle.com/v2", spec=spec))
-        for name in simulator.servers:
-            simulator.create_pod(name)
+        simulator.create_cluster()
     for name in simulator.servers:
         simulator.report_running(name)
     simulator.start()

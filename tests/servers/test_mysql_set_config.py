@@ -9,9 +9,8 @@ from typing import Any
 
 import pytest
 from apiserver_help import ApiServer, object_of
-from book_help import make_book
 from group_kubelet import Kubelet, leave, primary, started
-from mysql_group import ROOT, SETTINGS, Server
+from mysql_group import SETTINGS, Server
 from waiting import eventually
 
 from steps.errors import BadParameters, Refused, StepError
@@ -90,14 +89,8 @@ class Pods(Kubelet):
 def pods(group: list[Server], kube: Kube, api: ApiServer) -> Iterator[Pods]:
     simulator = Pods(kube, group, api.home)
     if kube.find("innodbclusters", "demo") is None:
-        make_book(kube)
-        login = {"rootUser": "root", "rootPassword": ROOT.password}
-        kube.create("secrets", object_of("Secret", "demo-secret", stringData=login))
         kube.create("configmaps", object_of("ConfigMap", "demo-initconf", data={EXTRA_KEY: FILES.config_map}))
-        spec = {"secretName": "demo-secret", "instances": 3, "router": {"instances": 0}, "mycnf": MYCNF}
-        kube.create("innodbclusters", object_of("InnoDBCluster", "demo", "mysql.oracle.com/v2", spec=spec))
-        for name in simulator.servers:
-            simulator.create_pod(name)
+        simulator.create_cluster(mycnf=MYCNF)
     for name in simulator.servers:
         simulator.report_running(name)
     simulator.start()

@@ -13,6 +13,7 @@ from group_cluster import NET, run
 from group_cluster import kube as kube  # Imported as a pytest fixture.
 from group_cluster import place as place  # Imported as a pytest fixture.
 from group_cluster import servers as servers  # Imported as a pytest fixture.
+from group_kubelet import primary
 from http_help import Quiet, serving
 from mysql_group import Server
 from switch_help import NO_APP, switch
@@ -21,7 +22,6 @@ from steps.errors import BadParameters, Refused, StepError, Temporary
 from steps.kube.client import Kube
 from steps.locks import cluster_lock, journal
 from steps.mysql.connection import close, query
-from steps.mysql.topology import read_topology
 from steps.rolling_restart.step import rolling_restart
 from steps.scale_cluster.step import scale_cluster
 from steps.set_topology.step import set_topology
@@ -43,12 +43,6 @@ def shop() -> Iterator[str]:
 
     with serving(Answers) as port:
         yield f"http://127.0.0.1:{port}/"
-
-
-def primary(kube: Kube) -> str:
-    found = read_topology(kube, "demo").primary
-    assert found is not None
-    return found.pod
 
 
 def another(kube: Kube) -> str:

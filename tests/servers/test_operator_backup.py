@@ -10,12 +10,12 @@ import signal
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from pathlib import Path
 from typing import Any
 
 import pytest
 from installation_help import US, in_our_pod
 from pods_help import Cluster, cluster
+from sample_dump import SAMPLE_DUMP
 from waiting import eventually
 
 from steps.backup import operator_backup, operator_manifest
@@ -47,7 +47,6 @@ from tiphys.local.s3.state import wait_until_ready
 
 pytestmark = pytest.mark.usefixtures("versitygw")
 
-REFERENCE_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 SUMS = {"customer": 2820272405, "orders": 3656933838, "log_unique": 2899731556, "code": 3554093661, "vacant": 0}
 ROOT = Credentials("root", "only for tests")
 LONG = (
@@ -140,7 +139,7 @@ def source(kube: Kube, settings: Settings) -> str:
     kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "their-s3"}, "data": data})
     new_cluster(kube, "src", backupProfiles=[{"name": "theirs", "dumpInstance": {"storage": {"s3": s3(settings)}}}])
     address = online(kube, "src")
-    restore_from(FolderSource(REFERENCE_DUMP), Target(address, ROOT), name="vector", only=[])
+    restore_from(FolderSource(SAMPLE_DUMP), Target(address, ROOT), name="vector", only=[])
     with session(address, 3306, ROOT) as connection:
         query(connection, EVENT)
     assert sums(address) == SUMS
@@ -328,7 +327,7 @@ def test_operator_backup_gets_a_manifest_and_can_be_restored(
 
 
 def test_event_status_in_a_dump_of_a_secondary_is_corrected() -> None:
-    text = (REFERENCE_DUMP / "shop.sql").read_text()
+    text = (SAMPLE_DUMP / "shop.sql").read_text()
     assert text.count(" DISABLE ON REPLICA ") == 1
     for clause in ("ENABLE", "DISABLE"):
         corrected = operator_manifest.replace_event_status(text, "`shop`.`yearly`", clause)

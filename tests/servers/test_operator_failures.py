@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
-from backup_server import clear_bucket
+from sample_dump import SAMPLE_DUMP
+from server_fixtures import cleared_bucket as cleared_bucket  # Imported as a pytest fixture.
 
 from steps.backup.operator_backup import OperatorBackupRequest, Timeouts, _create, back_up
 from steps.dumps import mysqlbackup
@@ -19,17 +19,11 @@ from steps.s3.settings import Settings
 
 pytestmark = pytest.mark.usefixtures("fast_clock")
 
-REFERENCE_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
-FILES = {path.name: path.read_bytes() for path in REFERENCE_DUMP.iterdir() if path.name != "README.md"}
+FILES = {path.name: path.read_bytes() for path in SAMPLE_DUMP.iterdir() if path.name != "README.md"}
 NAME = "demo-20261121-163000"
 REQUEST = OperatorBackupRequest(NAME, "demo", mysqlbackup.dump_options([], [], 2), "root", "run-1")
 SETTINGS = Settings(bucket="tiphys", access_key="key", secret_key="secret")
 QUICK = Timeouts(start=600, again=600, stall=600, look=0.25, progress=0.01, end=1)
-
-
-@pytest.fixture
-def bucket(bucket):
-    return clear_bucket(bucket)
 
 
 class Cluster:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing
-from pathlib import Path
 from typing import Any
 
 import pytest
 from mysql_group import MEMBER, ROOT, Server
 from s3_faults import Proxy, bucket_of
 from s3_faults import Server as S3Server
+from sample_dump import SAMPLE_DUMP
 
 from steps.errors import Refused, StepError
 from steps.mysql.connection import query, session
@@ -18,7 +18,6 @@ from tiphys.local.containers import init_db
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.backup_spec import InitSpec, S3Location
 
-REFERENCE_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 ADMIN = Account(ROOT.user, ROOT.password)
 ROWS = 9100
 
@@ -26,7 +25,7 @@ ROWS = 9100
 @pytest.fixture(scope="module")
 def s3(faulty: tuple[S3Server, Proxy]) -> S3Server:
     with closing(bucket_of(faulty[0].environment())) as bucket:
-        for path in REFERENCE_DUMP.iterdir():
+        for path in SAMPLE_DUMP.iterdir():
             bucket.put(f"dumps/shop/{path.name}", path.read_bytes())
         # A damaged `tiphys.json` must not affect the load, because MySQL Shell would ignore that file.
         bucket.put("dumps/shop/tiphys.json", b"{}")

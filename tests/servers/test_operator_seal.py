@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 import zstandard
+from sample_dump import SAMPLE_DUMP
 
 from steps.backup.operator_manifest import Origin, read_back, write_manifest
 from steps.dumps.layout import DONE, INSTANCE, backup_prefix, parse_chunk_name
@@ -18,7 +19,6 @@ from steps.dumps.source import FolderSource, S3Source
 from steps.errors import StepError
 from steps.s3.bucket import Bucket
 
-REFERENCE_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 ORIGIN = Origin("demo", "tiphys", "demo-1", "a uuid", {("shop", "yearly"): "ENABLED"}, ("shop",), ("logs",))
 NAME = "demo-20261121-163000"
 
@@ -27,9 +27,7 @@ NAME = "demo-20261121-163000"
 def bucket(bucket: Bucket) -> Bucket:
     """A bucket with MySQL Shell's dump in a backup folder, without a manifest."""
     dump = {
-        backup_prefix(NAME) + path.name: path.read_bytes()
-        for path in REFERENCE_DUMP.iterdir()
-        if path.name != "README.md"
+        backup_prefix(NAME) + path.name: path.read_bytes() for path in SAMPLE_DUMP.iterdir() if path.name != "README.md"
     }
     for key in bucket.keys("").keys() - dump.keys():
         bucket.delete(key)
@@ -47,14 +45,12 @@ def chunk(bucket: Bucket) -> str:
 def test_mysql_shell_dump_gets_a_correct_manifest(bucket: Bucket) -> None:
     manifest = write_manifest(bucket, NAME, ORIGIN)
     assert manifest == Manifest.parse(bucket.get(backup_prefix(NAME) + MANIFEST))
-    assert manifest.tables == json.loads((REFERENCE_DUMP / DONE).read_text())["tableRows"], (
-        "as MySQL Shell counted them"
-    )
-    instance = json.loads((REFERENCE_DUMP / INSTANCE).read_text())
+    assert manifest.tables == json.loads((SAMPLE_DUMP / DONE).read_text())["tableRows"], "as MySQL Shell counted them"
+    instance = json.loads((SAMPLE_DUMP / INSTANCE).read_text())
     assert (manifest.gtid_executed, manifest.server_version) == (instance["gtidExecuted"], instance["serverVersion"])
     assert (manifest.method, manifest.pod, manifest.server, manifest.keyless) == ("operator", "demo-1", "a uuid", [])
     assert (manifest.include, manifest.exclude) == (("shop",), ("logs",))
-    assert set(manifest.files) == {path.name for path in REFERENCE_DUMP.iterdir()} - {"README.md"}
+    assert set(manifest.files) == {path.name for path in SAMPLE_DUMP.iterdir()} - {"README.md"}
     for name, file in manifest.files.items():
         content = bucket.get(backup_prefix(NAME) + name)
         assert (file.size, file.sha256) == (len(content), hashlib.sha256(content).hexdigest())
@@ -63,9 +59,9 @@ def test_mysql_shell_dump_gets_a_correct_manifest(bucket: Bucket) -> None:
             assert (file.data_bytes, file.rows) == (len(rows), rows.count(b"\n"))
             assert file.data_sha256 == hashlib.sha256(rows).hexdigest()
         elif name != "shop.sql":
-            assert content == (REFERENCE_DUMP / name).read_bytes(), "other files are unchanged"
+            assert content == (SAMPLE_DUMP / name).read_bytes(), "other files are unchanged"
     schema = bucket.get(backup_prefix(NAME) + "shop.sql").decode()
-    assert schema == (REFERENCE_DUMP / "shop.sql").read_text().replace(" DISABLE ON REPLICA ", " ENABLE ")
+    assert schema == (SAMPLE_DUMP / "shop.sql").read_text().replace(" DISABLE ON REPLICA ", " ENABLE ")
     plan = read_plan(S3Source(bucket, backup_prefix(NAME)))
     assert all(each.sha256 for each in plan.chunks) and sum(table.rows or 0 for table in plan.tables) == manifest.rows
 
@@ -77,7 +73,7 @@ def test_chunk_larger_than_one_mib_has_several_index_entries(bucket: Bucket) -> 
     index = b"".join(end.to_bytes(8, "big") for end in (1_048_600, 2_097_200, 2_453_300))
     bucket.put(backup_prefix(NAME) + name, zstandard.ZstdCompressor().compress(data))
     bucket.put(f"{backup_prefix(NAME)}{name}.idx", index)
-    done = json.loads((REFERENCE_DUMP / DONE).read_text())
+    done = json.loads((SAMPLE_DUMP / DONE).read_text())
     done["tableRows"]["shop"]["vacant"] = 24_533
     done["chunkFileBytes"][name] = len(data)
     bucket.put(backup_prefix(NAME) + DONE, json.dumps(done).encode())
@@ -118,7 +114,7 @@ def other_index(bucket: Bucket) -> None:
 
 
 def other_count(bucket: Bucket) -> None:
-    document = json.loads((REFERENCE_DUMP / DONE).read_text())
+    document = json.loads((SAMPLE_DUMP / DONE).read_text())
     document["tableRows"] = {"shop": {"customer": 4999}}
     bucket.put(backup_prefix(NAME) + DONE, json.dumps(document).encode())
 
@@ -128,7 +124,7 @@ def not_done(bucket: Bucket) -> None:
 
 
 def not_consistent(bucket: Bucket) -> None:
-    document = json.loads((REFERENCE_DUMP / INSTANCE).read_text())
+    document = json.loads((SAMPLE_DUMP / INSTANCE).read_text())
     bucket.put(backup_prefix(NAME) + INSTANCE, json.dumps({**document, "consistent": False}).encode())
 
 

@@ -23,6 +23,7 @@ from physical_help import (
     donor_is_free,
     fill,
     gtids,
+    leftovers,
     opened,
     s3_environment,
     sql,
@@ -48,7 +49,6 @@ from steps.restore.find_backup import find_backup as find_step
 from steps.restore.physical.recipient import remove_channels, undo_replica_role
 from steps.restore.physical.seed import BACKUP_ANNOTATION
 from steps.restore.step import restore
-from steps.s3.inventory import list_uploads
 from steps.verify_backup.objects import check_objects
 from tiphys.fleet.stored import Manifests, StoredCluster
 from tiphys.runs.backups import page
@@ -94,10 +94,6 @@ def step(bucket, tmp_path, *arguments):
     environment = {**os.environ, **s3_environment(bucket), "STEP_OUTPUTS": str(tmp_path / "outputs")}
     command = [sys.executable, "-m", "steps.cli", *arguments]
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-
-
-def leftovers(bucket, cluster):
-    return [key for key in bucket.keys("") if f"/{cluster}-" in key] + list_uploads(bucket, "")
 
 
 def test_manifest_has_what_a_restore_must_check_and_no_secret(stored, bucket):

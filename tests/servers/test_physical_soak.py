@@ -29,6 +29,7 @@ from physical_help import (
     donor_is_free,
     fill,
     gtids,
+    leftovers,
     opened,
     s3_environment,
     sql,
@@ -50,7 +51,6 @@ from steps.prune_backups.removal import apply
 from steps.prune_backups.retention import RetentionRules
 from steps.prune_backups.step import make_plan
 from steps.s3 import retry
-from steps.s3.inventory import list_uploads
 
 pytestmark = pytest.mark.soak
 STAGES = pytest.mark.parametrize("stage", [Stage.FILE_COPY, Stage.PAGE_COPY, Stage.REDO_COPY], ids=lambda s: s.name)
@@ -203,10 +203,6 @@ def prune_a_day_later(bucket, cluster):
     catalog = read_catalog(bucket)
     later = replace(catalog, at=catalog.at + timedelta(days=2))
     apply(bucket, make_plan(bucket, later, cluster, "tiphys", RetentionRules()))
-
-
-def leftovers(bucket, cluster):
-    return [key for key in bucket.keys("") if f"/{cluster}-" in key] + list_uploads(bucket, "")
 
 
 @STAGES

@@ -13,7 +13,7 @@ from killing import Killed
 from mysql_group import MEMBER, ROOT, Server, free_ports
 from platform_help import own_subnet
 from replace_help import die_at
-from sample_dump import SUMS, VECTOR, BreakingSource, assert_restored, phase
+from sample_dump import SAMPLE_DUMP, SUMS, BreakingSource, assert_restored, phase
 
 from steps.dumps.metadata import read_plan
 from steps.dumps.source import FolderSource
@@ -40,7 +40,7 @@ def connection(server: Server) -> Iterator[Any]:
 
 def restore(source: FolderSource | None = None, **options: Any) -> RestoreOutputs:
     options = {"name": "vector", "only": [], "parallel": 2, **options}
-    return restore_from(source or FolderSource(VECTOR), Target(MEMBER, ROOT), **options)
+    return restore_from(source or FolderSource(SAMPLE_DUMP), Target(MEMBER, ROOT), **options)
 
 
 @pytest.mark.parametrize(
@@ -70,7 +70,7 @@ def test_restore_killed_in_any_phase_is_unfinished_and_resumes(
 
 def test_unfinished_table_restore_blocks_only_overlapping_restores(connection: Any) -> None:
     with pytest.raises(Killed):
-        restore(BreakingSource(VECTOR, 1), tables=[("shop", "orders")])
+        restore(BreakingSource(SAMPLE_DUMP, 1), tables=[("shop", "orders")])
     with pytest.raises(Refused, match=r"\(shop.orders\) with different parameters is not finished"):
         restore(tables=[("shop", "orders"), ("shop", "code")])
     restore(tables=[("shop", "code")])
@@ -123,14 +123,14 @@ def test_cluster_with_other_schemas_is_not_treated_as_new(connection: Any) -> No
 
 def test_empty_check_refuses_used_cluster_but_allows_interrupted_restore(connection: Any) -> None:
     """With `create=true`, a cluster that has data must be refused before any servers or Routers are added."""
-    plan = read_plan(FolderSource(VECTOR), [])
+    plan = read_plan(FolderSource(SAMPLE_DUMP), [])
     check_empty(connection, plan, False)
     query(connection, "CREATE SCHEMA beside")
     with pytest.raises(Refused, match="create=true requires a new cluster, but this one already has beside"):
         check_empty(connection, plan, False)
     query(connection, "DROP SCHEMA beside")
     with pytest.raises(Killed):
-        restore(BreakingSource(VECTOR, 1), must_be_empty=True)
+        restore(BreakingSource(SAMPLE_DUMP, 1), must_be_empty=True)
     check_empty(connection, plan, False)
     restore(must_be_empty=True)
     with pytest.raises(Refused, match="create=true requires a new cluster, but this one already has shop"):
@@ -139,7 +139,7 @@ def test_empty_check_refuses_used_cluster_but_allows_interrupted_restore(connect
 
 def test_wrong_password_is_reported_as_permanent_error(connection: Any) -> None:
     with pytest.raises(StepError, match=r"denied access to user 'root'.*Compare the cluster's Secret") as caught:
-        restore_from(FolderSource(VECTOR), Target(MEMBER, Credentials("root", "wrong")), name="x", only=[])
+        restore_from(FolderSource(SAMPLE_DUMP), Target(MEMBER, Credentials("root", "wrong")), name="x", only=[])
     assert "wrong" not in str(caught.value) and not isinstance(caught.value, Temporary)
     assert not query(connection, "SHOW DATABASES LIKE 'shop'")
 
@@ -152,7 +152,7 @@ def test_server_crash_is_temporary_and_restore_resumes(server: Server, connectio
             return super().open(name)
 
     with pytest.raises(Temporary):
-        restore(Killing(VECTOR))
+        restore(Killing(SAMPLE_DUMP))
     server.start()
     server.wait()
     server.join(bootstrap=True)
@@ -245,18 +245,18 @@ def test_full_disk_is_reported_and_restore_resumes_after_space_is_freed(small: S
         restore_from(source, Target(small.address, ROOT), name="v", only=[], tables=[("shop", table)], parallel=2)
 
     with session(small.address, 3306, ROOT, read_timeout=200) as connection:
-        restore_table(FolderSource(VECTOR), "log_unique")
+        restore_table(FolderSource(SAMPLE_DUMP), "log_unique")
         fill_disk()
         for table, source, failed_phase, message in (
             ("code", FolderSource, "tables", "disk is full.*run the restore again"),
             ("orders", FillingSource, "rows", "is full.*resumes where it stopped"),
         ):
             with pytest.raises(StepError, match=message) as caught:
-                restore_table(source(VECTOR), table)
+                restore_table(source(SAMPLE_DUMP), table)
             assert not isinstance(caught.value, Temporary)
             assert phase(connection) == failed_phase
             assert small.process.poll() is None, small.errors()
             ballast.unlink()
-            restore_table(FolderSource(VECTOR), table)
+            restore_table(FolderSource(SAMPLE_DUMP), table)
         found = dict(query(connection, "CHECKSUM TABLE shop.log_unique, shop.code, shop.orders"))
         assert found == {name: SUMS[name] for name in found}

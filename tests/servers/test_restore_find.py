@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
 
 import pytest
+from sample_dump import SAMPLE_DUMP
 
 from steps.dumps.layout import INSTANCE, backup_prefix
 from steps.errors import Refused
@@ -15,7 +15,6 @@ from steps.restore import find_backup as module
 from steps.restore.find_backup import find_backup
 from steps.s3.bucket import Bucket
 
-VECTOR = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 NAME = "demo-20261121-163000"
 
 
@@ -37,7 +36,7 @@ class Namespace:
 
 @pytest.fixture(scope="module")
 def bucket(bucket):
-    for path in VECTOR.iterdir():
+    for path in SAMPLE_DUMP.iterdir():
         bucket.put(backup_prefix(NAME) + path.name, path.read_bytes())
     return bucket
 
@@ -51,7 +50,7 @@ def found(bucket, monkeypatch):
     monkeypatch.setattr(module, "_check_cluster_is_empty", lambda *_, **__: None)
 
     def look(version=None, cluster="new", of="9.7.4", clone="auto"):
-        described = json.loads((VECTOR / INSTANCE).read_text())
+        described = json.loads((SAMPLE_DUMP / INSTANCE).read_text())
         bucket.put(backup_prefix(NAME) + INSTANCE, json.dumps({**described, "serverVersion": of}).encode())
         arguments = [f"--cluster={cluster}", f"--backup={NAME}", "--namespace=tiphys", f"--version={version or ''}"]
         with find_backup.make_context("find-backup", [*arguments, f"--clone={clone}"]) as context:

@@ -11,7 +11,7 @@ import pytest
 from killing import Killed
 from mysql_group import MEMBER, ROOT, Server
 from replace_help import die_at
-from sample_dump import SUMS, VECTOR, edit
+from sample_dump import SAMPLE_DUMP, SUMS, edit
 
 from steps.dumps.source import FolderSource
 from steps.mysql.connection import query, session
@@ -88,7 +88,7 @@ def test_index_on_referenced_column_is_not_deferred() -> None:
 def dump(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A dump whose indexes are deferred although its tables are small."""
     monkeypatch.setitem(load_indexes.DeferredIndexes.__init__.__kwdefaults__, "smallest", 0)
-    folder = Path(shutil.copytree(VECTOR, tmp_path / "dump"))
+    folder = Path(shutil.copytree(SAMPLE_DUMP, tmp_path / "dump"))
     edit(folder / "shop@code.sql", "PRIMARY KEY (`k`)", "PRIMARY KEY (`k`),\n  KEY `v` (`v`)")
     return folder
 

@@ -6,11 +6,11 @@ import base64
 import hashlib
 import json
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 from book_help import make_book
 from chart_cluster import RESOURCES, certificate, chart_cluster, placement
+from sample_dump import SAMPLE_DUMP
 
 from steps.backup.operator_manifest import Origin, write_manifest
 from steps.deploy_cluster.step import create_or_update
@@ -30,7 +30,6 @@ from steps.verify_backup.prepare import read_manifest, with_manifest
 from steps.verify_backup.record import VerificationRequest
 from steps.verify_backup.scratch_cluster import create_or_resume
 
-DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 PLAIN, ENCRYPTED = "shop-20261121-163000", "shop-20261121-163001"
 KEY = {"TIPHYS_BACKUP_KEY": base64.b64encode(bytes(32)).decode()}
 PRODUCTION = {ENVIRONMENT_LABEL: "production", DRILLS_LABEL: "allowed"}
@@ -75,7 +74,7 @@ def dumps(bucket):
     Return the manifest and cipher of each copy, keyed by whether the copy is encrypted.
     """
     cipher, files = Cipher.new(Keyring.read(KEY), ENCRYPTED), {}
-    for path in DUMP.iterdir():
+    for path in SAMPLE_DUMP.iterdir():
         bucket.put(backup_prefix(PLAIN) + path.name, path.read_bytes())
     plain = write_manifest(bucket, PLAIN, Origin("shop", "tiphys"))
     for name, file in plain.files.items():

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from backup_server import alone
 from mysql_group import ROOT, Server
-from recovery_help import SECOND_ADDRESS, borrowed
+from recovery_help import SECOND_ADDRESS
 
 from steps.backup.step import back_up
 from steps.dumps.histograms import read_histograms
@@ -28,12 +28,6 @@ from steps.verify_backup.accounts import compare_accounts
 from steps.verify_backup.definitions import compare_definitions
 
 ADDRESS = SECOND_ADDRESS
-
-
-@pytest.fixture(scope="module")
-def standalone(second_server):
-    with borrowed(second_server) as server:
-        yield server
 
 
 @pytest.fixture

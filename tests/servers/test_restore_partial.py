@@ -13,6 +13,7 @@ from mysql_group import ROOT
 from recovery_help import SECOND_ADDRESS as ADDRESS
 from recovery_help import borrowed
 from replace_help import Killed, at, definitions, die, drop_schemas, leftovers, run
+from sample_dump import SAMPLE_DUMP
 
 from steps.backup.step import back_up
 from steps.dumps.coverage import Coverage
@@ -24,7 +25,6 @@ from steps.mysql.connection import query, session
 from steps.restore.load import restore_from
 from steps.restore.rows import Target
 
-SHELL_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 CRM = (
     "CREATE SCHEMA crm",
     "USE crm",
@@ -114,7 +114,7 @@ def test_kept_foreign_key_without_a_parent_in_the_backup_is_refused(db, bucket, 
 
 @pytest.mark.parametrize("killed_at", ["", "^DROP TRIGGER `shop`.`tiphys_.*_trigger_"])
 def test_filters_of_a_shell_dump_are_honored(db, tmp_path, killed_at):
-    folder = Path(shutil.copytree(SHELL_DUMP, tmp_path / "dump"))
+    folder = Path(shutil.copytree(SAMPLE_DUMP, tmp_path / "dump"))
     instance = json.loads((folder / "@.json").read_text())
     instance["options"] |= {
         "excludeTables": ["`shop`.`audit`"],

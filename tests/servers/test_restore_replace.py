@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import uuid
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,7 +11,8 @@ import pytest
 from killing import Killed
 from mysql_group import MEMBER, ROOT, Server
 from replace_help import die_at
-from sample_dump import SUMS, VECTOR, flip, restore, sums, with_library, with_manifest
+from sample_dump import SAMPLE_DUMP, SUMS, flip, restore, sums, with_library, with_manifest
+from sample_dump import dump as dump  # Imported as a pytest fixture.
 from soak import soak_but
 
 from steps.dumps import restore_state
@@ -42,11 +42,6 @@ def connection(server: Server) -> Iterator[Any]:
         query(opened, "DROP USER IF EXISTS shopper")
         query(opened, "SET foreign_key_checks=1")
         yield opened
-
-
-@pytest.fixture
-def dump(tmp_path: Path) -> Path:
-    return Path(shutil.copytree(VECTOR, tmp_path / "dump"))
 
 
 def names(connection: Any, sql: str) -> set[str]:
@@ -94,7 +89,7 @@ def restore_and_modify(connection: Any) -> dict[str, Any]:
     return shop_state(connection)
 
 
-def begin_legacy_restore(connection: Any, folder: Path = VECTOR) -> None:
+def begin_legacy_restore(connection: Any, folder: Path = SAMPLE_DUMP) -> None:
     """Record a started restore of `shop` as older Tiphys releases did.
 
     Those releases moved the existing tables aside before the load.

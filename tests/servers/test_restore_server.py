@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shutil
 import subprocess
 import sys
 import time
@@ -16,8 +15,8 @@ import zstandard
 from killing import Killed
 from mysql_group import MEMBER, ROOT, Server
 from sample_dump import (
+    SAMPLE_DUMP,
     SUMS,
-    VECTOR,
     BreakingSource,
     edit,
     flip,
@@ -26,6 +25,7 @@ from sample_dump import (
     with_library,
     with_manifest,
 )
+from sample_dump import dump as dump  # Imported as a pytest fixture.
 from waiting import eventually
 
 from steps.dumps import restore_state
@@ -48,17 +48,12 @@ def connection(server: Server) -> Iterator[Any]:
         yield opened
 
 
-@pytest.fixture
-def dump(tmp_path: Path) -> Path:
-    return Path(shutil.copytree(VECTOR, tmp_path / "dump"))
-
-
 def schemas(connection: Any) -> set[str]:
     return {str(row[0]) for row in query(connection, "SELECT schema_name FROM information_schema.schemata")}
 
 
 def test_mysql_shell_dump_is_restored_exactly(connection: Any) -> None:
-    done = restore(VECTOR)
+    done = restore(SAMPLE_DUMP)
     assert sums(connection) == SUMS
     assert (done.rows, done.gtid) == (9100, "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:1-90")
     assert query(connection, "SELECT COUNT(*) > 0 FROM shop.rich") == [(1,)]
@@ -109,7 +104,7 @@ def test_global_client_limits_do_not_stop_a_restore(connection: Any) -> None:
     for name, value in GLOBAL_LIMITS.items():
         query(connection, f"SET GLOBAL {name} = {value}")
     try:
-        assert restore(VECTOR).rows == 9100
+        assert restore(SAMPLE_DUMP).rows == 9100
     finally:
         for name in GLOBAL_LIMITS:
             query(connection, f"SET GLOBAL {name} = DEFAULT")
@@ -119,31 +114,31 @@ def test_global_client_limits_do_not_stop_a_restore(connection: Any) -> None:
 def test_existing_schema_is_not_overwritten(connection: Any) -> None:
     query(connection, "CREATE SCHEMA shop")
     with pytest.raises(Refused, match="already has shop. Nothing was changed"):
-        restore(VECTOR)
+        restore(SAMPLE_DUMP)
     assert "tiphys" not in schemas(connection)
     assert not query(connection, "SELECT 1 FROM mysql.user WHERE user='shopper'")
 
 
 def test_finished_run_is_idempotent_and_another_run_is_refused(connection: Any) -> None:
-    first = restore(VECTOR, workflow="restore-1")
-    assert restore(VECTOR, workflow="restore-1") == first
+    first = restore(SAMPLE_DUMP, workflow="restore-1")
+    assert restore(SAMPLE_DUMP, workflow="restore-1") == first
     with pytest.raises(Refused, match="already"):
-        restore(VECTOR, workflow="restore-2")
+        restore(SAMPLE_DUMP, workflow="restore-2")
     # A later run can have the same name, if its `Idempotency-Key` is reused after the first Workflow is deleted.
     query(connection, "DROP TABLE shop.vacant")
     with pytest.raises(Refused, match="already"):
-        restore(VECTOR, workflow="restore-1")
+        restore(SAMPLE_DUMP, workflow="restore-1")
     query(connection, "DROP SCHEMA shop")
-    assert restore(VECTOR, workflow="restore-1").rows == first.rows
+    assert restore(SAMPLE_DUMP, workflow="restore-1").rows == first.rows
     assert query(connection, "SELECT COUNT(*) > 0 FROM shop.orders") == [(1,)]
 
 
 def test_local_infile_left_by_killed_restore_is_reset_by_a_new_one(connection: Any) -> None:
-    restore(VECTOR)
+    restore(SAMPLE_DUMP)
     query(connection, "SET GLOBAL local_infile = ON")
     query(connection, "UPDATE tiphys.restores SET phase = 'rows', local_infile = @@server_uuid")
     query(connection, "DROP SCHEMA shop")
-    restore(VECTOR)
+    restore(SAMPLE_DUMP)
     assert query(connection, "SELECT @@global.local_infile") == [(0,)]
 
 
@@ -249,7 +244,7 @@ def test_killed_restore_resumes_without_loading_rows_twice(connection: Any, monk
     monkeypatch.setattr("steps.restore.chunk_stream.READ_BYTES", 8192)
     deaths, loaded = 0, [0]
     for attempt in range(30):
-        source = BreakingSource(VECTOR, 60_000 * (1 + attempt))
+        source = BreakingSource(SAMPLE_DUMP, 60_000 * (1 + attempt))
         try:
             restore_from(source, Target(MEMBER, ROOT), name="vector", only=[], parallel=1)
             break
@@ -276,19 +271,19 @@ def test_corruption_after_committed_rows_marks_restore_as_damaged(
     with pytest.raises(
         Refused, match="loaded damaged rows into this cluster. To recover, drop shop and run the restore again"
     ):
-        restore(VECTOR)
+        restore(SAMPLE_DUMP)
     query(connection, "DROP SCHEMA shop")
-    restore(VECTOR)
+    restore(SAMPLE_DUMP)
     assert sums(connection) == SUMS and phase(connection) == "done"
 
 
 def test_unfinished_restore_blocks_restore_of_a_different_dump(connection: Any, dump: Path) -> None:
     with pytest.raises(Killed):
-        restore_from(BreakingSource(VECTOR, 1), Target(MEMBER, ROOT), name="vector", only=[])
+        restore_from(BreakingSource(SAMPLE_DUMP, 1), Target(MEMBER, ROOT), name="vector", only=[])
     edit(dump / "@.json", '"hostname": "vm"', '"hostname": "other"')
     with pytest.raises(Refused, match="with different parameters is not finished"):
         restore(dump)
-    restore(VECTOR)
+    restore(SAMPLE_DUMP)
     assert sums(connection) == SUMS
 
 
@@ -304,7 +299,7 @@ def test_transactions_above_the_group_limit_are_split(
 
     monkeypatch.setattr(load_rows, "load_chunk", load_in_large_transactions)
     try:
-        restore(VECTOR)
+        restore(SAMPLE_DUMP)
     finally:
         query(connection, f"SET GLOBAL group_replication_transaction_size_limit = {before}")
     assert sums(connection) == SUMS
@@ -363,14 +358,14 @@ def test_invalid_value_is_detected_among_enum_error_values(connection: Any, dump
 
 def test_existing_accounts_keep_their_grants(connection: Any) -> None:
     query(connection, "CREATE USER shopper IDENTIFIED BY 'their own'")
-    restore(VECTOR)
+    restore(SAMPLE_DUMP)
     assert query(connection, "SHOW GRANTS FOR shopper") == [("GRANT USAGE ON *.* TO `shopper`@`%`",)]
 
 
 def test_accounts_are_not_restored_into_cluster_with_other_schemas(connection: Any) -> None:
     query(connection, "CREATE SCHEMA theirs")
     try:
-        restore(VECTOR)
+        restore(SAMPLE_DUMP)
         assert sums(connection) == SUMS
         assert not query(connection, "SELECT 1 FROM mysql.user WHERE user='shopper'")
     finally:
@@ -378,11 +373,11 @@ def test_accounts_are_not_restored_into_cluster_with_other_schemas(connection: A
 
 
 def test_selected_schemas_are_restored_without_accounts(connection: Any) -> None:
-    restore(VECTOR, only=["shop"])
+    restore(SAMPLE_DUMP, only=["shop"])
     assert sums(connection) == SUMS
     assert not query(connection, "SELECT 1 FROM mysql.user WHERE user='shopper'")
     with pytest.raises(StepError, match="no schema shoes to restore. Available schemas: shop"):
-        restore(VECTOR, only=["shoes"])
+        restore(SAMPLE_DUMP, only=["shoes"])
 
 
 SLOW = """
@@ -408,7 +403,7 @@ restore_from(FolderSource(Path(folder)), load_rows.Target(address, Credentials(u
 
 
 def test_killed_process_leaves_only_complete_batches(connection: Any) -> None:
-    command = [sys.executable, "-c", SLOW, MEMBER, ROOT.user, ROOT.password, str(VECTOR)]
+    command = [sys.executable, "-c", SLOW, MEMBER, ROOT.user, ROOT.password, str(SAMPLE_DUMP)]
     done = "SELECT COALESCE(SUM(loaded_rows), 0) FROM tiphys.restore_chunks"
     counted = 0
     clients = "SELECT id FROM information_schema.processlist WHERE user = 'root'"
@@ -430,7 +425,7 @@ def test_killed_process_leaves_only_complete_batches(connection: Any) -> None:
         assert 0 < counted < 9100 and phase(connection) == "rows"
         tables = " + ".join(f"(SELECT COUNT(*) FROM {name})" for name in SUMS)
         assert query(connection, f"SELECT {tables}") == [(counted,)], "the recorded row count must match the tables"
-    restore(VECTOR)
+    restore(SAMPLE_DUMP)
     assert sums(connection) == SUMS
     assert query(connection, done) == [(9100,)]
     assert query(connection, "SELECT @@global.local_infile") == [(0,)], (

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import time
-from pathlib import Path
 from typing import Any
 
 import pytest
+from sample_dump import SAMPLE_DUMP
 
 from steps.dumps.metadata import read_plan
 from steps.dumps.source import S3Source, read_all
@@ -15,16 +15,14 @@ from steps.s3 import retry
 from steps.s3.bucket import Bucket
 from steps.s3.download import ObjectStream
 
-VECTOR = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
-
 
 def test_dump_in_s3_has_the_same_content_as_the_folder(moto_bucket: Bucket) -> None:
-    for file in VECTOR.iterdir():
+    for file in SAMPLE_DUMP.iterdir():
         moto_bucket.put(f"backups/vector/{file.name}", file.read_bytes())
     moto_bucket.put("backups/vector/deeper/x.json", b"{}")
     found = S3Source(moto_bucket, "backups/vector/")
-    assert found.files() == {file.name: file.stat().st_size for file in VECTOR.iterdir()}
-    for file in VECTOR.iterdir():
+    assert found.files() == {file.name: file.stat().st_size for file in SAMPLE_DUMP.iterdir()}
+    for file in SAMPLE_DUMP.iterdir():
         assert read_all(found, file.name) == file.read_bytes()
     plan = read_plan(found)
     assert len(plan.chunks) == 9 and sum(table.rows or 0 for table in plan.tables) == 9100

@@ -12,7 +12,7 @@ from typing import Any
 import mysql.connector
 import pytest
 from mysql_group import ROOT, Server
-from recovery_help import SECOND_ADDRESS, borrowed
+from recovery_help import SECOND_ADDRESS
 from replace_help import (
     Killed,
     at,
@@ -74,12 +74,6 @@ SCOPES = pytest.mark.parametrize("scope", [ORDERS, {"only": ["shop"]}], ids=["ta
 SNAPSHOT = "START TRANSACTION WITH CONSISTENT SNAPSHOT"
 DROP_TEMPORARY_TRIGGER = "^DROP TRIGGER `shop`.`tiphys_.*_trigger_"
 LOAD, LOCK, SWAP = "^LOAD DATA", "^LOCK TABLES", "^RENAME TABLE .*_swapped"
-
-
-@pytest.fixture(scope="module")
-def standalone(second_server):
-    with borrowed(second_server) as server:
-        yield server
 
 
 @pytest.fixture(scope="module")

@@ -9,7 +9,8 @@ import pytest
 from killing import Killed
 from mysql_group import MEMBER, ROOT, mysql_group
 from platform_help import own_subnet
-from sample_dump import VECTOR, assert_restored
+from replace_help import die
+from sample_dump import SAMPLE_DUMP, assert_restored
 from waiting import eventually
 
 from steps.binlogs.replay import executed
@@ -33,16 +34,12 @@ def connection(server):
 
 
 def restore(is_alone, host=MEMBER):
-    restore_from(FolderSource(VECTOR), Target(host, ROOT, is_alone=is_alone), name="vector", only=[], parallel=1)
+    restore_from(FolderSource(SAMPLE_DUMP), Target(host, ROOT, is_alone=is_alone), name="vector", only=[], parallel=1)
 
 
 def alone_for(checks, then=lambda: False):
     count = itertools.count()
     return lambda: next(count) < checks or then()
-
-
-def die():
-    raise Killed
 
 
 def logged_writes(connection, table):

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Iterator
 
 import pytest
-from apiserver_help import ApiServer
 from click.testing import CliRunner
 from dead_letter_help import letter, run
+from server_fixtures import own_kube as own_kube  # Imported as a pytest fixture.
 
 from steps.kube.client import Kube
 from steps.reap import step as reaping
@@ -17,12 +16,6 @@ from steps.reap.dead_letters import LABEL, matches_run, read
 from steps.reap.step import reap
 from tiphys.cli import cli
 from tiphys.runs.undelivered import lines
-
-
-@pytest.fixture
-def kube(own_api: ApiServer) -> Iterator[Kube]:
-    with own_api.connect() as client:
-        yield client
 
 
 def test_dead_letter_is_a_duplicate_only_if_the_identical_run_exists() -> None:

@@ -5,7 +5,6 @@ from datetime import UTC, datetime
 import pytest
 from binlog_help import Archived, purge, sql
 from mysql_group import ROOT, as_new
-from recovery_help import borrowed
 
 from steps.dumps.catalog import read_catalog
 from steps.restore.rows import Target
@@ -14,76 +13,72 @@ from steps.verify_backup import replay
 TABLE = ("CREATE SCHEMA shop", "CREATE TABLE shop.t (id INT PRIMARY KEY)")
 
 
-@pytest.fixture(scope="module")
-def scratch(second_server):
-    with borrowed(second_server) as server:
-        yield server
-
-
 @pytest.fixture
-def shop(server, bucket, scratch):
-    for each in (server, scratch):
+def shop(server, bucket, standalone):
+    for each in (server, standalone):
         as_new(each)
     cluster = Archived([server], bucket)
-    for each in (server, scratch):
+    for each in (server, standalone):
         sql(each, *TABLE)
     cluster.back_up()
     return cluster
 
 
-def check(shop, scratch, *, live=True, compare=None):
+def check(shop, standalone, *, live=True, compare=None):
     (backup,) = read_catalog(shop.bucket).latest(shop.name, "tiphys")
     addresses = shop.addresses if live else {}
-    return replay.check_archive(shop.bucket, backup, Target(scratch.address, ROOT), lambda: (addresses, ROOT), compare)
+    return replay.check_archive(
+        shop.bucket, backup, Target(standalone.address, ROOT), lambda: (addresses, ROOT), compare
+    )
 
 
-def test_rpo_is_age_of_oldest_unarchived_write_before_the_replay(shop, scratch, monkeypatch):
+def test_rpo_is_age_of_oldest_unarchived_write_before_the_replay(shop, standalone, monkeypatch):
     archived = shop.commit("INSERT INTO shop.t VALUES (1)")
     shop.catch_up()
-    found = check(shop, scratch)
+    found = check(shop, standalone)
     assert (found.rpo_seconds, found.last_gtid, found.problem) == (0, str(archived), "")
-    assert sql(scratch, "TABLE shop.t") == [(1,)]
+    assert sql(standalone, "TABLE shop.t") == [(1,)]
 
-    found = check(shop, scratch, live=False)
+    found = check(shop, standalone, live=False)
     assert (found.rpo_seconds, found.transactions) == (None, 1) and "not compared" in found.notes[0]
 
     times = [datetime.now(UTC)]
     missing = shop.commit("INSERT INTO shop.t VALUES (2)")
     monkeypatch.setattr(replay.ScratchRecovery, "advance", lambda *_: times.append(datetime.now(UTC)))
-    found = check(shop, scratch)
+    found = check(shop, standalone)
     assert found.missing == str(missing) and 0 < found.rpo_seconds <= (times[1] - times[0]).total_seconds()
 
 
-def test_stopped_archiver_replay_error_damage_and_gap_are_reported(shop, scratch):
-    assert "before this backup" in check(shop, scratch).problem
+def test_stopped_archiver_replay_error_damage_and_gap_are_reported(shop, standalone):
+    assert "before this backup" in check(shop, standalone).problem
 
     clash = shop.commit("INSERT INTO shop.t VALUES (1)")
-    sql(scratch, "INSERT INTO shop.t VALUES (1)")
+    sql(standalone, "INSERT INTO shop.t VALUES (1)")
     shop.catch_up()
-    found = check(shop, scratch)
+    found = check(shop, standalone)
     assert f"rejected transaction {clash}" in found.problem and found.rpo_seconds is None
 
     file = shop.archive.extent().last.file
     shop.bucket.put(file, shop.bucket.get(file)[::-1])
-    assert file in check(shop, scratch).problem
+    assert file in check(shop, standalone).problem
 
     lost = shop.commit("INSERT INTO shop.t VALUES (2)")
     purge(shop.primary)
     shop.catch_up()
-    assert f"gap after this backup: {lost}" in check(shop, scratch).problem
+    assert f"gap after this backup: {lost}" in check(shop, standalone).problem
 
 
-def test_replay_that_omits_an_account_is_reported_as_incomplete(shop, scratch):
+def test_replay_that_omits_an_account_is_reported_as_incomplete(shop, standalone):
     # The replay skips this whole CREATE USER statement, because it includes the operator's account `mysqlmetrics`.
     shop.commit("CREATE USER mysqlmetrics, clerk")
     shop.catch_up()
-    found = check(shop, scratch)
+    found = check(shop, standalone)
     assert "clerk" in found.incomplete and not found.problem
-    assert check(shop, scratch).incomplete == found.incomplete, "a retry must report the same account"
+    assert check(shop, standalone).incomplete == found.incomplete, "a retry must report the same account"
 
 
 @pytest.mark.soak
-def test_stored_column_replayed_in_another_time_zone_is_a_difference(shop, scratch):
+def test_stored_column_replayed_in_another_time_zone_is_a_difference(shop, standalone):
     shop.commit(
         "CREATE TABLE shop.sales (id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED)",
         "SET time_zone = '+12:45'",
@@ -91,8 +86,8 @@ def test_stored_column_replayed_in_another_time_zone_is_a_difference(shop, scrat
         "INSERT INTO shop.sales (id, at) VALUES (0, NULL), (1, '2026-03-02 00:30:00')",
     )
     shop.catch_up()
-    found = check(shop, scratch, compare=replay.CompareOptions(parallel=1))
-    assert [sql(each, "SELECT DAY(day) FROM shop.sales WHERE id = 1") for each in (shop.primary, scratch)] == [
+    found = check(shop, standalone, compare=replay.CompareOptions(parallel=1))
+    assert [sql(each, "SELECT DAY(day) FROM shop.sales WHERE id = 1") for each in (shop.primary, standalone)] == [
         [(2,)],
         [(1,)],
     ]

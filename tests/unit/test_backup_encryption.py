@@ -9,6 +9,7 @@ import os
 from pathlib import Path
 
 import pytest
+from backup_keys import new_key
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -18,10 +19,6 @@ from steps.dumps.source import FolderSource, read_all
 from steps.errors import BadParameters, StepError
 
 HEAD = 40
-
-
-def new_key() -> str:
-    return base64.b64encode(os.urandom(32)).decode()
 
 
 def ring(current: str, *previous: str) -> Keyring:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import dataclasses
 import json
-from pathlib import Path
 from typing import Any
 
 import pytest
+from sample_dump import SAMPLE_DUMP
 
 from steps.dumps import server_schema
 from steps.dumps.base_names import BaseNames
@@ -24,8 +24,6 @@ from steps.dumps.layout import (
     parse_chunk_name,
 )
 from steps.dumps.manifest import MANIFEST, File, Manifest
-
-REFERENCE_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 
 SAMPLE = Manifest(
     name="demo-20261121-134500",
@@ -115,16 +113,16 @@ def test_chunk_names_round_trip(file: str, chunk: Chunk | None) -> None:
 
 
 def test_mysql_shell_files_round_trip() -> None:
-    instance = Instance.parse((REFERENCE_DUMP / "@.json").read_bytes())
+    instance = Instance.parse((SAMPLE_DUMP / "@.json").read_bytes())
     assert (instance.schemas, instance.version) == (["shop"], "2.0.1")
-    schema_file = (REFERENCE_DUMP / "shop.json").read_bytes()
+    schema_file = (SAMPLE_DUMP / "shop.json").read_bytes()
     schema = Schema.parse("shop.json", schema_file)
     assert schema.dump() == schema_file
     assert (schema.views, schema.functions, schema.procedures) == (["rich"], ["twice"], ["greet"])
     for table in schema.tables:
-        content = (REFERENCE_DUMP / f"{schema.basenames[table]}.json").read_bytes()
+        content = (SAMPLE_DUMP / f"{schema.basenames[table]}.json").read_bytes()
         assert Table.parse(table, content).dump() == content
-    done_file = (REFERENCE_DUMP / "@.done.json").read_bytes()
+    done_file = (SAMPLE_DUMP / "@.done.json").read_bytes()
     done = Done.parse(done_file)
     assert done.dump() == done_file
 

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import random
-from pathlib import Path
 
 import pytest
+from sample_dump import SAMPLE_DUMP
 
 from steps.dumps.chunk_index import ChunkIndex, chunk_length
 from steps.dumps.layout import DONE, Done, InvalidDump
 
-REFERENCE_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 MIB = 1024 * 1024
 
 
@@ -65,8 +64,8 @@ def test_row_that_ends_on_a_mib_boundary_gets_an_entry():
 def test_the_length_is_the_last_entry():
     index = b"".join(entry.to_bytes(8, "big") for entry in (1048584, 2097171, 2453344))
     assert chunk_length("x.idx", index) == chunk_length("x.idx", index[-8:]) == 2453344
-    for file, length in Done.parse((REFERENCE_DUMP / DONE).read_bytes()).chunk_bytes.items():
-        assert chunk_length(file, (REFERENCE_DUMP / f"{file}.idx").read_bytes()) == length
+    for file, length in Done.parse((SAMPLE_DUMP / DONE).read_bytes()).chunk_bytes.items():
+        assert chunk_length(file, (SAMPLE_DUMP / f"{file}.idx").read_bytes()) == length
     for damaged in (b"", index[:-1]):
         with pytest.raises(InvalidDump, match=r"x\.idx has \d+ bytes"):
             chunk_length("x.idx", damaged)

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 import zstandard
-from sample_dump import VECTOR
+from sample_dump import SAMPLE_DUMP
 
 from steps.dumps import layout
 from steps.dumps.ddl_reader import create_table, statements, table_shape
@@ -69,7 +69,7 @@ def test_end_of_string_literal_depends_on_current_sql_mode() -> None:
 
 
 def test_statements_have_the_kind_and_name_of_their_section() -> None:
-    schema = list(statements((VECTOR / "shop.sql").read_text()))
+    schema = list(statements((SAMPLE_DUMP / "shop.sql").read_text()))
     created = {(s.kind, s.name) for s in schema if "DEFINER" in s.sql}
     assert created == {
         ("event", "`shop`.`yearly`"),
@@ -77,7 +77,7 @@ def test_statements_have_the_kind_and_name_of_their_section() -> None:
         ("procedure", "`shop`.`greet`"),
     }
     assert next(s.kind for s in schema if s.sql.startswith("CREATE DATABASE")) == ""
-    users = [(s.kind, s.name, s.sql.split()[0]) for s in statements((VECTOR / "@.users.sql").read_text())]
+    users = [(s.kind, s.name, s.sql.split()[0]) for s in statements((SAMPLE_DUMP / "@.users.sql").read_text())]
     name = "'shopper'@'%'"
     assert users == [("user", name, "CREATE"), ("grants", name, "GRANT"), ("grants", name, "GRANT")]
 
@@ -108,7 +108,7 @@ def test_key_detection_matches_group_replication(lines: list[str], has_key: bool
 
 def test_all_tables_of_the_sample_dump_have_keys() -> None:
     for table in ("code", "customer", "log_unique", "orders", "vacant"):
-        sql = create_table((VECTOR / f"shop@{table}.sql").read_text())
+        sql = create_table((SAMPLE_DUMP / f"shop@{table}.sql").read_text())
         assert sql is not None and table_shape(sql).has_key, table
     assert table_shape("CREATE TABLE `t` (\n  `a` int\n) ENGINE=MyISAM").engine == "MyISAM"
 
@@ -212,16 +212,16 @@ def test_unsupported_row_format_is_refused() -> None:
 
 
 def test_plan_lists_every_chunk_file() -> None:
-    plan = read_plan(FolderSource(VECTOR))
+    plan = read_plan(FolderSource(SAMPLE_DUMP))
     assert [schema.name for schema in plan.schemas] == ["shop"]
-    assert {chunk.file for chunk in plan.chunks} == {file.name for file in VECTOR.glob("*.zst")}
+    assert {chunk.file for chunk in plan.chunks} == {file.name for file in SAMPLE_DUMP.glob("*.zst")}
     assert {chunk.table for chunk in plan.chunks if "@p" in chunk.file} == {"code"}
-    assert read_plan(FolderSource(VECTOR), ["shop"]).users == ""
+    assert read_plan(FolderSource(SAMPLE_DUMP), ["shop"]).users == ""
 
 
 def test_a_plan_that_takes_long_to_read_reports_its_progress(monkeypatch, capsys) -> None:
     monkeypatch.setattr(Progress, "pause", lambda *_: 0)
-    plan = read_plan(FolderSource(VECTOR))
+    plan = read_plan(FolderSource(SAMPLE_DUMP))
     reports = [json.loads(line) for line in capsys.readouterr().err.splitlines()]
     assert [(each["what"], each["done"]) for each in reports] == [("backup metadata", n) for n in range(1, 6)]
     assert len(plan.tables) == 5 <= reports[-1]["total"]

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from sample_dump import VECTOR
+from sample_dump import SAMPLE_DUMP
 
 from steps.dumps.metadata import read_plan
 from steps.dumps.source import FolderSource
@@ -14,7 +14,9 @@ from steps.restore.settings_plan import new_cluster_settings, settings_to_deploy
 
 
 def plan(plugins=None, **variables):
-    return replace(read_plan(FolderSource(VECTOR)), settings=SourceSettings({**DEFAULTS, **variables}, plugins or {}))
+    return replace(
+        read_plan(FolderSource(SAMPLE_DUMP)), settings=SourceSettings({**DEFAULTS, **variables}, plugins or {})
+    )
 
 
 @pytest.mark.parametrize(
@@ -40,7 +42,7 @@ def test_a_given_startup_setting_that_contradicts_the_source_is_refused(given):
 
 
 def test_backup_without_recorded_settings_has_no_conflicts():
-    old = read_plan(FolderSource(VECTOR))
+    old = read_plan(FolderSource(SAMPLE_DUMP))
     assert not startup_conflicts(old, {**DEFAULTS, "lower_case_table_names": "1"}, replay=True)
 
 
