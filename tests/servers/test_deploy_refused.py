@@ -61,6 +61,7 @@ def test_earlier_rejection_is_reported_for_any_requested_version(kube: Kube, ver
         deploy("bad", version=version)
 
 
+@pytest.mark.usefixtures("fast_clock")
 def test_rejection_without_an_event_suggests_kubectl_describe(kube: Kube) -> None:
     refused_before(kube, "bad", event=False)
     with pytest.raises(BadParameters, match="kubectl describe innodbcluster bad -n tiphys"):

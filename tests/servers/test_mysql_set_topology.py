@@ -274,7 +274,11 @@ def test_serializable_sessions_and_open_transactions_need_acceptance(
         close(late)
 
 
-def test_switch_is_refused_during_another_group_action(kube: Kube, servers: list[Server]) -> None:
+def test_switch_is_refused_during_another_group_action(
+    kube: Kube, servers: list[Server], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # The metadata cannot be read during the switch, and each step would retry that read for ten seconds.
+    monkeypatch.setattr(waiting, "METADATA_SECONDS", 1.0)
     holder = servers[0].connect(read_timeout=300)
     query(holder, "CREATE SCHEMA held")
     query(holder, "CREATE TABLE held.t (id INT PRIMARY KEY)")

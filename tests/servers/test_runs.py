@@ -31,7 +31,7 @@ from gateway_help import (
     with_webhook_port,
     workflows,
 )
-from platform_help import running
+from platform_help import free_network, running
 from runs_cli_help import ENDED, call, node, put_run
 
 from steps.faults.registry import FAULTS
@@ -361,6 +361,7 @@ def test_logs_reports_a_deleted_pod_or_unknown_step(platform: Settings) -> None:
     assert wrong.returncode == 1 and "no step mesure in this run; it has: old-1" in wrong.stderr
 
 
+@pytest.mark.usefixtures("fast_clock")
 def test_home_option_overrides_the_environment(platform: Settings, tmp_path: Path) -> None:
     there = call(platform, "--home", str(platform.home), "wait", "x", kubeconfig="/nowhere")
     assert "no run x in namespace tiphys" in there.stderr
@@ -370,9 +371,10 @@ def test_home_option_overrides_the_environment(platform: Settings, tmp_path: Pat
     assert "no run x" in other.stderr, "--kubeconfig must override --home"
 
 
+@pytest.mark.usefixtures("fast_clock")
 def test_unreachable_cluster_error_names_the_source_of_the_kubeconfig(platform: Settings, tmp_path: Path) -> None:
     silent = tmp_path / "config"
-    silent.write_text(platform.kubeconfig.read_text().replace(platform.api_host, "127.0.0.1"))
+    silent.write_text(platform.kubeconfig.read_text().replace(platform.api_host, f"127.{free_network()}.0.1"))
     done = call(platform, "wait", "x", kubeconfig=str(silent))
     assert (
         f"does not respond; the kubeconfig is {silent} (it is set by $KUBECONFIG; run `unset KUBECONFIG`" in done.stderr
@@ -381,6 +383,7 @@ def test_unreachable_cluster_error_names_the_source_of_the_kubeconfig(platform: 
     assert f"does not respond; check the kubeconfig {silent}" in done.stderr
 
 
+@pytest.mark.usefixtures("fast_clock")
 def test_missing_or_invalid_kubeconfig_is_a_one_line_error(platform: Settings) -> None:
     missing = call(platform, "wait", "x", kubeconfig="/nowhere")
     assert missing.returncode == 1
