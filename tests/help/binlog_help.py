@@ -11,6 +11,7 @@ from backup_server import alone, wait_for_a_free_name
 from mysql_group import GROUP, ROOT
 from waiting import eventually
 
+from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.archive.piece_file import open_piece
 from steps.backups.binlogs.lineage import HistoryForked
 from steps.backups.binlogs.members import read_logs
@@ -173,3 +174,7 @@ def reset_gtids(server):
     """Reset the GTIDs of a single-member group, so that they start at 1 again."""
     sql(server, "STOP GROUP_REPLICATION", "RESET BINARY LOGS AND GTIDS")
     server.join(bootstrap=True)
+
+
+def histories(shop):
+    return archives_of(shop.bucket, "tiphys", shop.name)

@@ -17,6 +17,7 @@ from steps.backups.physical.protocol import START
 from steps.backups.physical.recorder import Recorder
 from steps.backups.physical.stored import PhysicalBackup
 from steps.clients.mysql.connection import query, quoted, session
+from steps.clients.s3.inventory import list_uploads
 from steps.runbooks.backup.step import back_up
 from tiphys.local.mysql import packages as mysql_packages
 
@@ -132,3 +133,7 @@ def s3_environment(bucket):
 
 def gtids(address):
     return sql(address, "SELECT @@gtid_executed")[0][0].replace("\n", "")
+
+
+def leftovers(bucket, cluster):
+    return [key for key in bucket.keys("") if f"/{cluster}-" in key] + list_uploads(bucket, "")

@@ -37,7 +37,7 @@ from steps.drills.report.result import evaluate
 from steps.drills.run import Drill
 
 # The driver does not close the socket of a lost connection, which causes a warning during garbage collection.
-pytestmark = pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
+pytestmark = pytest.mark.filterwarnings("ignore:unclosed <(ssl.SSLSocket|socket.socket):ResourceWarning")
 HOST = own_subnet(74)
 
 

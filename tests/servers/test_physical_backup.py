@@ -23,6 +23,7 @@ from physical_help import (
     donor_is_free,
     fill,
     gtids,
+    leftovers,
     opened,
     s3_environment,
     sql,
@@ -43,7 +44,6 @@ from steps.backups.physical.stored import DamagedObject
 from steps.backups.physical.unpack import unpack
 from steps.backups.status.backups import backup_status
 from steps.clients.mysql.connection import query, session
-from steps.clients.s3.inventory import list_uploads
 from steps.core.errors import Refused, StepError, Temporary
 from steps.runbooks.backup.decrypt import FolderTarget, decrypt_files
 from steps.runbooks.prune_backups.retention import Decision
@@ -94,10 +94,6 @@ def step(bucket, tmp_path, *arguments):
     environment = {**os.environ, **s3_environment(bucket), "STEP_OUTPUTS": str(tmp_path / "outputs")}
     command = [sys.executable, "-m", "steps.cli", *arguments]
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-
-
-def leftovers(bucket, cluster):
-    return [key for key in bucket.keys("") if f"/{cluster}-" in key] + list_uploads(bucket, "")
 
 
 def test_manifest_has_what_a_restore_must_check_and_no_secret(stored, bucket):

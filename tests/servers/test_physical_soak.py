@@ -29,6 +29,7 @@ from physical_help import (
     donor_is_free,
     fill,
     gtids,
+    leftovers,
     opened,
     s3_environment,
     sql,
@@ -45,7 +46,6 @@ from steps.backups.physical.unpack import unpack
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3 import retry
-from steps.clients.s3.inventory import list_uploads
 from steps.core.errors import Temporary
 from steps.runbooks.backup.release import release
 from steps.runbooks.prune_backups.removal import apply
@@ -203,10 +203,6 @@ def prune_a_day_later(bucket, cluster):
     catalog = read_catalog(bucket)
     later = replace(catalog, at=catalog.at + timedelta(days=2))
     apply(bucket, make_plan(bucket, later, cluster, "tiphys", RetentionRules()))
-
-
-def leftovers(bucket, cluster):
-    return [key for key in bucket.keys("") if f"/{cluster}-" in key] + list_uploads(bucket, "")
 
 
 @STAGES

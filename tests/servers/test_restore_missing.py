@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from backup_server import alone
 from mysql_group import ROOT, Server
-from recovery_help import SECOND_ADDRESS, borrowed
+from recovery_help import SECOND_ADDRESS
 
 from steps.backups.comparison.accounts import compare_accounts
 from steps.backups.comparison.definitions import compare_definitions
@@ -28,12 +28,6 @@ from steps.core.errors import StepError
 from steps.runbooks.backup.step import back_up
 
 ADDRESS = SECOND_ADDRESS
-
-
-@pytest.fixture(scope="module")
-def standalone(second_server):
-    with borrowed(second_server) as server:
-        yield server
 
 
 @pytest.fixture
