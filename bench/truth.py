@@ -31,7 +31,7 @@ from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.registry import Crash, Switchover
 from steps.drills.guards import read_facts
 from steps.drills.measurement import Measurement
-from steps.drills.parameters import DrillParameters
+from steps.drills.options import DrillParameters
 from steps.drills.report.result import Result, evaluate
 from steps.drills.run import Drill
 from steps.drills.workload.attempts import Outcome

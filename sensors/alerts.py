@@ -18,7 +18,7 @@ from sensors.runbooks import SERVICE_ACCOUNT, trigger
 from steps.core.declare import StepCommand
 from steps.runbooks.dispatch_alerts import step as dispatch_alerts
 from steps.runbooks.dispatch_failure import step as dispatch_failure
-from steps.runs.schedules.start import TEMPLATE_LABEL
+from steps.runs.manifest import TEMPLATE_LABEL
 from workflows.security import events_pod
 
 FILTER = "reason = event.problem\nreturn event.body ~= nil\n"

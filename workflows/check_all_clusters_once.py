@@ -11,7 +11,7 @@ from hera.workflows import Parameter, Step, Steps, Suspend, WorkflowTemplate
 from hera.workflows.models import Template
 
 from steps.runbooks.check_all_clusters.step import check_all_clusters
-from steps.runs.inspection.cluster_metrics import KEYS
+from steps.runs.inspection.outputs import KEYS
 from workflows import metrics
 from workflows.pack import container
 from workflows.scheduled import schedule_template

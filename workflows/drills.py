@@ -15,8 +15,7 @@ from hera.workflows.models import Affinity, ContinueOn, EnvVar, SuppliedValueFro
 from steps.core.declare import StepCommand
 from steps.drills.approval import drill_approval
 from steps.drills.measurement import FILE as MEASUREMENT
-from steps.drills.report.late_step import drill_late_report
-from steps.drills.report.step import drill_report
+from steps.drills.report.step import drill_late_report, drill_report
 from steps.runs.rollback.step import drill_undo
 from workflows import forms
 from workflows.overrides import AFTER_FAILURE

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.runbooks.failover_drill.measure import drill_measure
-from steps.runbooks.failover_drill.preflight import drill_preflight
+from steps.runbooks.failover_drill.step import drill_measure, drill_preflight
 from workflows.drills import drill_template
 
 DESCRIPTION = """\

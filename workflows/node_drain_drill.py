@@ -5,8 +5,7 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 from hera.workflows.models import Affinity, NodeAffinity, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 
-from steps.runbooks.node_drain_drill.measure import drain_measure
-from steps.runbooks.node_drain_drill.preflight import drain_preflight
+from steps.runbooks.node_drain_drill.step import drain_measure, drain_preflight
 from workflows.drills import drill_template
 
 DESCRIPTION = """\

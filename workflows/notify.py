@@ -24,7 +24,8 @@ from hera.workflows.models import (
 
 from steps.clients.kube.failures import NOTIFY
 from steps.core import template_version
-from steps.runs.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, TEST_TEMPLATE, TRIGGER_LABEL
+from steps.runs.manifest import TRIGGER_LABEL
+from steps.runs.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, TEST_TEMPLATE
 from steps.runs.notify.step import STATUS_VARIABLE, notify
 from workflows.overrides import AFTER_FAILURE
 

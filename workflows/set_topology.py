@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from hera.workflows import Parameter, Step, Steps, Suspend, WorkflowTemplate
 
+from steps.runbooks.set_topology.rollback import topology_undo
 from steps.runbooks.set_topology.runbook import RUNBOOK
 from steps.runbooks.set_topology.step import set_topology
-from steps.runbooks.set_topology.undo import topology_undo
 from workflows.locks import mutex
 from workflows.pack import call, container, runbook, workflow_parameters
 from workflows.sizes import MEASURING

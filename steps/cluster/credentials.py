@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.cluster.tls import trust_for
 from steps.core.errors import StepError
 
 
-def root_credentials(kube: Kube, cluster: Object) -> Credentials:
+def root_credentials(kube: Kube, cluster: Cluster) -> Credentials:
     """Return the administrator credentials from the Secret that the InnoDBCluster references.
 
     Raises:
         Refused: mysql-tls-verify is on, and the cluster has no usable CA.
     """
-    name = str(cluster["spec"]["secretName"])
+    name = cluster.root_secret
     values = kube.secret(name)
     if not values.get("rootPassword"):
         raise StepError(

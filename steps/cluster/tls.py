@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import ssl
 
-from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.tls import SETTING, Trust, is_required, verifying_context
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.core.errors import Refused
 
 CA_KEYS = ("ca.pem", "ca.crt")
@@ -17,7 +17,7 @@ _FQDN_ANNOTATION, _FQDN_TEMPLATE = "mysql.oracle.com/fqdn-template", "{service}.
 _TURN_OFF = f'set {SETTING} to "off" in the ConfigMap tiphys-settings'
 
 
-def service_name(cluster: Object, namespace: str) -> str:
+def service_name(cluster: Cluster, namespace: str) -> str:
     """Return the DNS name that the operator uses for a cluster's servers, without expanding "{domain}"."""
     metadata = cluster["metadata"]
     recorded = (metadata.get("annotations") or {}).get(_FQDN_ANNOTATION)
@@ -25,7 +25,7 @@ def service_name(cluster: Object, namespace: str) -> str:
     return template.replace("{service}", f"{metadata['name']}-instances").replace("{namespace}", namespace)
 
 
-def trust_for(kube: Kube, cluster: Object) -> Trust | None:
+def trust_for(kube: Kube, cluster: Cluster) -> Trust | None:
     """Return the requirements for a cluster's certificates, or None if `mysql-tls-verify` is off.
 
     The InnoDBCluster does not have to exist yet, so a step can call this before it creates the cluster.
@@ -35,7 +35,7 @@ def trust_for(kube: Kube, cluster: Object) -> Trust | None:
     """
     if not is_required():
         return None
-    name, spec = str(cluster["metadata"]["name"]), cluster["spec"]
+    name, spec = cluster.name, cluster["spec"]
     if spec.get("tlsUseSelfSigned"):
         raise Refused(
             f"{SETTING} is on, but {name} is configured for self-signed certificates (spec.tlsUseSelfSigned), which "

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, close, connect, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, close, connect, query, session
 from steps.clients.mysql.tls import NOT_VERIFIED
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
@@ -227,7 +227,7 @@ def read_view(address: str, credentials: Credentials, *, timeout: float = 3.0, p
         close(connection)
 
 
-def query_view(connection: object) -> View:
+def query_view(connection: Connection) -> View:
     """Query the view of the group over an open connection."""
     own_id, read_only = query(connection, "SELECT @@server_uuid, @@global.super_read_only")[0]
     rows = query(connection, VIEW_SQL)

@@ -11,6 +11,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import ClusterSet, cluster_set_of
 from steps.cluster.operator.pending_work import PendingWork, read_pending_work
+from steps.cluster.resource import Cluster
 from steps.cluster.topology import Topology, majority_topology, read_views, server_addresses
 from steps.core.errors import BadParameters, Temporary, TimedOut
 from steps.core.log import log
@@ -33,13 +34,13 @@ class ClusterRejected(BadParameters):
     """The operator rejected an InnoDBCluster and will not create its servers."""
 
 
-def is_rejected(cluster: Object) -> bool:
+def is_rejected(cluster: Cluster) -> bool:
     """Return whether the operator rejected an InnoDBCluster, which it indicates with the status INVALID."""
     status = (cluster.get("status") or {}).get("cluster") or {}
     return status.get("status") == "INVALID"
 
 
-def is_being_created(cluster: Object) -> bool:
+def is_being_created(cluster: Cluster) -> bool:
     """Return whether the operator has accepted an InnoDBCluster but has yet to create its group."""
     status = cluster.get("status") or {}
     return not status.get("createTime") and (status.get("cluster") or {}).get("status") in ("PENDING", "INITIALIZING")
@@ -54,7 +55,7 @@ class ClusterSnapshot:
         cluster_set: The cluster's role in a ClusterSet. Only `read_settled_cluster` reads it.
     """
 
-    cluster: Object
+    cluster: Cluster
     servers: list[Object]
     routers: list[Object]
     topology: Topology
@@ -95,7 +96,7 @@ def read_cluster(kube: Kube, cluster: str, credentials: Credentials) -> ClusterS
     resource = kube.cluster(cluster)
     servers, routers = kube.servers(cluster), kube.routers(cluster)
     views, unreachable = read_views(server_addresses(servers), credentials)
-    topology = majority_topology(cluster, int(resource["spec"].get("instances", 1)), views, unreachable)
+    topology = majority_topology(cluster, resource.server_count, views, unreachable)
     return ClusterSnapshot(
         cluster=resource,
         servers=servers,

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 _SHARED_STEPS = {
     "drill-approval": ("steps.drills.approval:drill_approval", "Continue a drill if it has been approved."),
-    "drill-late-report": ("steps.drills.report.late_step:drill_late_report", "Report on a drill that was stopped."),
+    "drill-late-report": ("steps.drills.report.step:drill_late_report", "Report on a drill that was stopped."),
     "drill-report": ("steps.drills.report.step:drill_report", "Compute a drill's verdict and write its report."),
     "drill-undo": ("steps.runs.rollback.step:drill_undo", "Undo the changes that a drill made."),
     "drill-verify": ("steps.drills.verify:drill_verify", "Check that every member has every acknowledged write."),

@@ -8,7 +8,7 @@ from steps.cluster.topology import Member, View
 from steps.drills.faults.evidence import Proof, Target
 from steps.drills.faults.samples import MemberSample, PodSample
 from steps.drills.measurement import Measurement
-from steps.drills.parameters import DrillParameters
+from steps.drills.options import DrillParameters
 from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.verification import LedgerCopy, Verification, compare
 from steps.drills.workload.write_clients import ClientRecord

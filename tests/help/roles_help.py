@@ -14,7 +14,15 @@ BASE = Path(__file__).parents[2] / "manifests" / "base"
 
 @functools.cache
 def documents(file: str) -> list[dict[str, Any]]:
-    return list(filter(None, yaml.load_all((BASE / file).read_text(), yaml.CSafeLoader)))
+    """Return the objects in a file of the base. A runbook's `roles-NAME.yaml` counts as part of the common files."""
+    own = [item for path in sorted(BASE.glob("roles-*.yaml")) for item in _load(path)]
+    accounts = [item for item in own if item["kind"] == "ServiceAccount"]
+    added = {"service-accounts.yaml": accounts, "roles.yaml": [item for item in own if item not in accounts]}
+    return _load(BASE / file) + added.get(file, [])
+
+
+def _load(path: Path) -> list[dict[str, Any]]:
+    return list(filter(None, yaml.load_all(path.read_text(), yaml.CSafeLoader)))
 
 
 @functools.cache

@@ -15,9 +15,9 @@ from run_steps import step_of
 from waiting import eventually
 
 from steps.backups.catalog.manifest import MANIFEST, Manifest
-from steps.backups.dumps.layout import FOLDER
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.folders import FOLDER
 from steps.cluster.credentials import root_credentials
 from tiphys.local.process.settings import Settings
 from tiphys.local.s3.credentials import load_or_make

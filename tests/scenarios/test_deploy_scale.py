@@ -160,7 +160,7 @@ def test_scaling_up_and_down_keeps_settings_and_moves_the_primary(
     run_sql(platform, demo, last.address, SERVER_PORT, f"SELECT group_replication_set_as_primary('{last.id}')")
     plan = platform.succeeds("scale-cluster", cluster=demo, servers=3, dry_run="true")
     assert plan.outputs["plan"] == (
-        "dry run: nothing was changed; planned actions: make demo-0 the primary; remove server demo-3 (3 left)"
+        "Dry run, nothing was changed. Planned actions: make demo-0 the primary; remove server demo-3 (3 left)"
     )
     assert topology(platform, demo).online == 4, "the dry run changed the cluster"
     since = len(changes.lines)

@@ -12,7 +12,7 @@ from notify_help import receiving
 from waiting import eventually
 
 from steps.runbooks.dispatch_alerts.payload import parse_alerts
-from steps.runs.incidents.own_runs import arguments_of
+from steps.runs.manifest import arguments_of
 
 OURS = {"namespace": "tiphys", "severity": "critical"}
 ALERTS = {

@@ -21,8 +21,8 @@ from steps.runbooks.dispatch_alerts.step import dispatch_alerts
 from steps.runbooks.dispatch_failure.step import dispatch_failure
 from steps.runs.incidents import start as incidents
 from steps.runs.incidents.new_primary import notice_new_primary
-from steps.runs.incidents.own_runs import arguments_of
 from steps.runs.incidents.start import INCIDENTS, Incident
+from steps.runs.manifest import arguments_of
 from tiphys.install import check_alerts
 from tiphys.install.kube import Kube as ToolKube
 from tiphys.runs.api import Address, Cluster

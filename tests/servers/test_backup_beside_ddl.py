@@ -30,7 +30,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.topology import majority_topology, read_views
 from steps.core.errors import Temporary
 from steps.core.rate_limit import RateLimiter
-from steps.runbooks.backup.operator.locks import protect_members
+from steps.runbooks.backup.operator.job import protect_members
 from steps.runbooks.backup.step import back_up
 from steps.runbooks.verify_backup import source as verify_source
 

@@ -22,8 +22,7 @@ from sample_dump import SAMPLE_DUMP
 
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dumps import ddl_writer, layout
-from steps.backups.dumps.chunk_index import chunk_length
-from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.layout import backup_prefix, chunk_length
 from steps.backups.dumps.reread import reread_chunk
 from steps.backups.dumps.server_schema import Selection
 from steps.clients.mysql.connection import query, quoted

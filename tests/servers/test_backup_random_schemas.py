@@ -18,8 +18,8 @@ from random_schema_setup import REGRESSIONS, SEED, TARGET_SETTINGS, clear
 from random_schemas import RandomSchema
 from server_state import as_restored, differences, read_state
 
-from steps.backups.comparison.accounts import compare_accounts
 from steps.backups.comparison.definitions import compare_definitions
+from steps.backups.comparison.inventory import compare_accounts
 from steps.backups.dumps.layout import backup_prefix
 from steps.backups.dumps.metadata import read_plan
 from steps.backups.dumps.server_schema import Selection

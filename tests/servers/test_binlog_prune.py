@@ -97,7 +97,7 @@ def shop(bucket):
 def step(bucket, monkeypatch, tmp_path):
     """A function that runs the step prune-backups for a deleted cluster."""
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
-    monkeypatch.setattr(client, "connect", lambda _: SimpleNamespace(find=lambda *_: None))
+    monkeypatch.setattr(client, "connect", lambda _: SimpleNamespace(find=lambda *_: None, find_cluster=lambda _: None))
     monkeypatch.setattr(Bucket, "from_environment", lambda **_: bucket)
     monkeypatch.setattr(bucket, "close", lambda: None)
     return lambda keep, name="shop", dry_run=False: prune_backups.function("tiphys", name, dry_run, max_count=keep)

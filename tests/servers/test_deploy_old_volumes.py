@@ -17,6 +17,7 @@ from steps.clients.kube.api import ExecResult
 from steps.clients.mysql.connection import Credentials, query
 from steps.cluster.client import Kube
 from steps.cluster.operator.old_volumes import OldVolumes, newest, refusal
+from steps.cluster.resource import Cluster
 from steps.cluster.waiting import ClusterSnapshot
 from steps.core.errors import Refused, Temporary
 from steps.runbooks.scale_cluster import step as scale
@@ -186,10 +187,10 @@ def test_scale_cluster_adopts_a_server_added_on_an_old_volume(monkeypatch: pytes
         for n, created in enumerate(["2026-02-01T00:00:00Z", "2026-01-01T00:00:00Z"])
     ]
     found = {"metadata": {"name": "demo", "creationTimestamp": "2026-02-01T00:00:00Z"}, "spec": {"instances": 1}}
-    kube = SimpleNamespace(namespace="x", patch=lambda *_: None, all=lambda _: claims, cluster=lambda _: found)
-    kube.annotate = kube.patch
+    kube = SimpleNamespace(namespace="x", patch_cluster=lambda *_: None, all=lambda _: claims, cluster=lambda _: found)
+    kube.annotate = kube.patch_cluster
     group = SimpleNamespace(primary=None, member_in_pod=lambda _: None, summary=lambda: "1/1 ONLINE")
-    alone, waited = SimpleNamespace(topology=group, cluster={"spec": {"instances": 2}}), list[str]()
+    alone, waited = SimpleNamespace(topology=group, cluster=Cluster({"spec": {"instances": 2}})), list[str]()
     monkeypatch.setattr(scale, "wait_until", lambda *given, **_: waited.append(given[3](alone)) or alone)
     monkeypatch.setattr(OldVolumes, "adopt", lambda old, _: f"the operator in {', '.join(old.pods)}")
     scale.apply_action(cast(Kube, kube), "demo", ROOT, Action("add-server", 2, "demo-1"), 60)

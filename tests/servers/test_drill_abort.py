@@ -32,7 +32,7 @@ from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import FAULTS
 from steps.drills.guards import DrillFacts
 from steps.drills.measurement import Measurement
-from steps.drills.parameters import DrillParameters
+from steps.drills.options import DrillParameters
 from steps.drills.report.result import evaluate
 from steps.drills.run import Drill
 

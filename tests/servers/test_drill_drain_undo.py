@@ -297,7 +297,7 @@ kube = connect("tiphys")
 noted = cluster_lock.ClusterLock("run-1", "drain-node", "t", {"node": "node-1"})
 cluster_lock.acquire(kube, "demo", noted)
 cordon(kube, "node-1", Cordon("run-1", "tiphys", "t"))
-undo.undo(kube, kube.cluster("demo"), noted)
+undo.roll_back(kube, kube.cluster("demo"), noted)
 """
 WRITES = 6
 """Number of API writes in a drain drill.

@@ -13,8 +13,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.drills import measurement as measurements
 from steps.drills.measurement import Measurement, save_outputs
-from steps.drills.report.late_step import late_report
-from steps.drills.report.step import drill_report
+from steps.drills.report.step import drill_report, late_report
 from steps.drills.workload import verification
 from workflows.failover_drill import build
 

@@ -10,11 +10,10 @@ from binlog_help import sql
 from mysql_group import REPLICATION, ROOT
 
 from steps.backups.catalog.listing import read_catalog
-from steps.backups.comparison.accounts import compare_accounts
+from steps.backups.comparison.inventory import compare_accounts
 from steps.backups.dumps import server_schema
 from steps.backups.dumps.layout import backup_prefix
 from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.mysqlbackup import new_mysqlbackup
 from steps.backups.dumps.source import S3Source
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
@@ -23,6 +22,7 @@ from steps.clients.mysql.connection import Credentials, query, session
 from steps.clients.s3.settings import Settings
 from steps.cluster.health.accounts import check_accounts
 from steps.cluster.operator.accounts import create_admin_statements, names_in_secrets, revoke_foreign_access
+from steps.cluster.operator.mysqlbackup import new_mysqlbackup
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.verify_backup.compare import CompareOptions
 from steps.runbooks.verify_backup.content import compare_names

@@ -21,9 +21,8 @@ from steps.drills import stop_drills
 from steps.runbooks.game_day import drill_runs, history, plan, run, state
 from steps.runbooks.game_day.report import make
 from steps.runbooks.game_day.result import GameDayOptions
-from steps.runbooks.game_day.run import GameDay, Rules
+from steps.runbooks.game_day.run import GameDay, Rules, finalize
 from steps.runbooks.game_day.steady_state import ClusterStatus
-from steps.runbooks.game_day.stop import finalize
 
 Object = dict[str, Any]
 

@@ -11,7 +11,7 @@ from eventsources import runbooks, watch
 from sensors import alerts as sensor
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.runbooks.dispatch_alerts.step import dispatch_alerts as dispatch
-from steps.runs.incidents.own_runs import arguments_of
+from steps.runs.manifest import arguments_of
 from workflows import dispatch_alerts, dispatch_failure
 
 

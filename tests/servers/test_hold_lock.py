@@ -20,7 +20,7 @@ from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Refused, StepError, Temporary
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import FAULTS
-from steps.drills.parameters import DrillParameters
+from steps.drills.options import DrillParameters
 from steps.drills.run import Drill
 
 

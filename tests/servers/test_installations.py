@@ -21,6 +21,7 @@ from steps.backups.recovery.target import find_plan
 from steps.clients.kube import installation
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
+from steps.cluster.resource import Cluster
 from steps.core.errors import BadParameters, Refused
 from steps.runbooks.prune_backups.record import PruneRecord, record_key
 from steps.runbooks.prune_backups.step import ANNOTATION, prune_backups
@@ -68,8 +69,9 @@ def prune(monkeypatch, tmp_path):
 
     def run(bucket, annotation=ONE, dry_run=False, **parameters):
         metadata = {"name": "demo", "creationTimestamp": NOW.isoformat(), "annotations": {ANNOTATION: annotation}}
-        objects = {"innodbclusters": None if annotation is None else {"metadata": metadata}}
-        monkeypatch.setattr(client, "connect", lambda _: SimpleNamespace(find=lambda kind, _: objects.get(kind)))
+        cluster = None if annotation is None else Cluster({"metadata": metadata})
+        kube = SimpleNamespace(find=lambda *_: None, find_cluster=lambda _: cluster)
+        monkeypatch.setattr(client, "connect", lambda _: kube)
         monkeypatch.setattr(Bucket, "from_environment", lambda **_: bucket)
         monkeypatch.setattr(bucket, "close", lambda: None)
         return prune_backups.function("tiphys", "demo", dry_run, **parameters)

@@ -38,8 +38,8 @@ from steps.runbooks.load_sample_data.step import fill
 from steps.runbooks.reap.step import reap
 from steps.runbooks.scale_cluster.step import scale_cluster
 from steps.runbooks.set_topology import step as set_topology_step
+from steps.runbooks.set_topology.rollback import topology_undo
 from steps.runbooks.set_topology.step import SetTopologyOutputs, parse_lifetime, set_topology
-from steps.runbooks.set_topology.undo import topology_undo
 from steps.runbooks.switch_primary.step import switch_primary
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.operator import group

@@ -25,8 +25,8 @@ from steps.runbooks.set_config.apply import (
     set_everywhere,
 )
 from steps.runbooks.set_config.plan import MemberSettings, Plan
+from steps.runbooks.set_config.rollback import SavedConfig
 from steps.runbooks.set_config.settings import Setting, forbidden, parse
-from steps.runbooks.set_config.undo import SavedConfig
 from steps.runbooks.set_config.validate import Answer, check, sources_of
 from tiphys.local.mysql import packages as mysql_packages
 

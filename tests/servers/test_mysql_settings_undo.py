@@ -13,8 +13,8 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
 from steps.cluster.config.stored import StoredConfig
 from steps.core.errors import Temporary
+from steps.runbooks.set_config import rollback as settings_undo
 from steps.runbooks.set_config import step as set_config
-from steps.runbooks.set_config import undo as settings_undo
 from steps.runbooks.set_config.apply import SavedVariable
 from steps.runbooks.set_config.plan import MemberSettings, Plan
 from steps.runbooks.set_config.settings import parse

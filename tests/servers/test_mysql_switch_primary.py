@@ -27,7 +27,6 @@ from steps.drills.workload import measure as observing
 from steps.runbooks.rolling_restart.step import rolling_restart
 from steps.runbooks.scale_cluster.step import scale_cluster
 from steps.runbooks.set_topology.step import set_topology
-from steps.runbooks.switch_primary import traces
 from steps.runbooks.switch_primary.step import NAME, node_problem, switch_primary
 
 
@@ -76,7 +75,7 @@ def test_member_with_the_highest_weight_is_chosen(kube: Kube, servers: list[Serv
     try:
         outputs = switch(dry_run=True)
         assert outputs.summary.startswith(
-            f"dry run: nothing was changed. This would switch the primary of demo from {old}"
+            f"Dry run, nothing was changed. This would switch the primary of demo from {old}"
         )
         # Accept any queue length, because writes from the previous test may still be in the applier queue.
         assert re.search(rf"{heavy}: weight 90, applier queue \d+, node node-{heavy[-1]}, chosen", outputs.summary)
@@ -135,7 +134,7 @@ def test_lock_release_is_retried_and_its_failure_fails_the_run(kube: Kube, monke
     monkeypatch.setattr(cluster_lock, "release", flaky_release)
     assert switch(new).new_primary == new and len(tries) == 2
     assert cluster_lock.read(kube.cluster("demo")) is None
-    monkeypatch.setattr(traces, "CLEANUP_TIMEOUT", 0.0)
+    monkeypatch.setattr("steps.runbooks.switch_primary.step.CLEANUP_TIMEOUT", 0.0)
     back = another(kube)
     with pytest.raises(StepError, match="(?s)is the primary now.*API server is unavailable.*exit handler") as raised:
         switch(back)
@@ -152,7 +151,7 @@ def test_switch_is_refused_if_another_workflow_holds_the_lock(kube: Kube) -> Non
         with pytest.raises(Refused) as refused:
             switch(dry_run=True)
         outputs = refused.value.outputs
-        assert "it would be refused" in outputs.summary and not outputs.new_primary
+        assert "It would be refused" in outputs.summary and not outputs.new_primary
     finally:
         cluster_lock.release(kube, "demo", "drill-1")
     assert primary(kube) == old

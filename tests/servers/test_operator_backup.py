@@ -22,7 +22,7 @@ from steps.backups.catalog.foreign_dumps import find_foreign, is_foreign, log_di
 from steps.backups.catalog.listing import find_backup
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dumping.watchdog import SnapshotLost
-from steps.backups.dumps import layout, mysqlbackup
+from steps.backups.dumps import layout
 from steps.backups.dumps.layout import backup_prefix
 from steps.backups.dumps.server_schema import Selection
 from steps.backups.dumps.source import FolderSource
@@ -34,13 +34,14 @@ from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.settings import Settings
 from steps.cluster import client
 from steps.cluster.client import Kube
+from steps.cluster.operator import mysqlbackup
 from steps.cluster.operator.accounts import names_in_secrets
 from steps.cluster.topology import read_topology
 from steps.core.errors import BadParameters, StepError, TimedOut
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.backup.operator import manifest as operator_manifest
 from steps.runbooks.backup.operator.backup import OperatorBackupRequest, Timeouts
-from steps.runbooks.backup.operator.locks import protect_members
+from steps.runbooks.backup.operator.job import protect_members
 from steps.runbooks.backup.step import back_up as own_backup
 from tiphys.local.platform.access import write_kubeconfig
 from tiphys.local.s3.credentials import load_or_make

@@ -10,10 +10,10 @@ from server_fixtures import cleared_bucket as cleared_bucket  # Imported as a py
 
 from steps.backups.catalog.listing import OPERATOR_REQUESTS, read_catalog
 from steps.backups.catalog.manifest import MANIFEST
-from steps.backups.dumps import mysqlbackup
 from steps.backups.dumps.layout import DONE, InvalidDump, backup_prefix
 from steps.clients.kube.errors import NotFound
 from steps.clients.s3.settings import Settings
+from steps.cluster.operator import mysqlbackup
 from steps.core.errors import StepError
 from steps.runbooks.backup.operator.backup import OperatorBackupRequest, Timeouts, _create, back_up
 

@@ -35,7 +35,8 @@ from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.manifest import MANIFEST, NotADump
 from steps.backups.dumps.layout import backup_prefix
 from steps.backups.encryption import MAGIC
-from steps.backups.physical import monitor, protocol, renames
+from steps.backups.physical import monitor, protocol
+from steps.backups.physical import playback
 from steps.backups.physical.donor import serve
 from steps.backups.physical.protocol import Stage
 from steps.backups.physical.seeding.recipient import remove_channels, undo_replica_role
@@ -44,6 +45,7 @@ from steps.backups.physical.stored import DamagedObject
 from steps.backups.physical.unpack import unpack
 from steps.backups.status.backups import backup_status
 from steps.clients.mysql.connection import query, session
+from steps.cluster.resource import Cluster
 from steps.core.errors import Refused, StepError, Temporary
 from steps.runbooks.backup.decrypt import FolderTarget, decrypt_files
 from steps.runbooks.prune_backups.retention import Decision
@@ -131,8 +133,8 @@ def test_catalog_lists_a_physical_backup_and_consumers_of_dumps_refuse_it(stored
 @pytest.mark.parametrize("command", [find_step, restore], ids=lambda command: command.name)
 def test_unfinished_restore_is_not_continued_for_another_source(stored, bucket, monkeypatch, command):
     name = stored.manifest.name
-    begun = {"metadata": {"annotations": {BACKUP_ANNOTATION: name}}, "spec": {}}
-    kube = SimpleNamespace(namespace="tiphys", find=lambda *_: begun)
+    begun = Cluster(metadata={"annotations": {BACKUP_ANNOTATION: name}}, spec={})
+    kube = SimpleNamespace(namespace="tiphys", find=lambda *_: begun, find_cluster=lambda _: begun)
     monkeypatch.setattr("steps.cluster.client.connect", lambda _: kube)
     monkeypatch.setattr("steps.backups.loading.primary.on_primary", lambda *_: sys.exit(f"continued {name}"))
     monkeypatch.setattr(

@@ -11,6 +11,7 @@ from steps.backups.dumps.layout import INSTANCE, backup_prefix
 from steps.backups.loading import cloning
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
+from steps.cluster.resource import Cluster
 from steps.core.errors import Refused
 from steps.runbooks.restore import find_backup as module
 from steps.runbooks.restore.find_backup import find_backup
@@ -23,12 +24,11 @@ class Namespace:
 
     namespace = "tiphys"
 
+    def find_cluster(self, name):
+        return Cluster({"metadata": {"name": name}, "spec": {"instances": 3}}) if name == "there" else None
+
     def find(self, resource, name):
-        return (
-            {"metadata": {"name": name}, "spec": {"instances": 3}}
-            if (resource, name) == ("innodbclusters", "there")
-            else None
-        )
+        return self.find_cluster(name) if resource == "innodbclusters" else None
 
     def all(self, resource, *_):
         return [{"metadata": {"name": "datadir-deleted-2"}}] if resource == "persistentvolumeclaims" else []

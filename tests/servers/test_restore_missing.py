@@ -12,8 +12,8 @@ from backup_server import alone
 from mysql_group import ROOT, Server
 from recovery_help import SECOND_ADDRESS
 
-from steps.backups.comparison.accounts import compare_accounts
 from steps.backups.comparison.definitions import compare_definitions
+from steps.backups.comparison.inventory import compare_accounts
 from steps.backups.dumps.histograms import read_histograms
 from steps.backups.dumps.layout import Histogram, backup_prefix
 from steps.backups.dumps.metadata import read_plan

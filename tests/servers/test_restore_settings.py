@@ -106,7 +106,7 @@ def test_replayed_statements_give_the_same_privileges_as_on_source(bank, source,
     later = {}
     if when == "after the backup":
         bank.catch_up()
-        kube = type("Kube", (), {"namespace": "tiphys", "find": lambda *_: {}})()
+        kube = type("Kube", (), {"namespace": "tiphys", "find_cluster": lambda *_: {}})()
         monkeypatch.setattr(live_source, "root_credentials", lambda *_: ROOT)
         monkeypatch.setattr(live_source, "primary_session", lambda *_: session(source.address, 3306, ROOT))
         later = live_source.restrictive_settings(kube, bank.plan())

@@ -8,7 +8,7 @@ from eventsources import watch
 from eventsources.runbooks import event_source
 from sensors import alerts, calendar, runbooks
 from steps.runs.inspection import triggers
-from steps.runs.inspection.cluster_metrics import cluster_metrics
+from steps.runs.inspection.outputs import cluster_metrics
 
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": triggers.CONFIG_MAP}}
 

@@ -15,8 +15,8 @@ from sensors import tiphys_triggerable
 from steps.runbooks.dispatch_alerts import rules
 from steps.runbooks.dispatch_alerts.mapping import Action, parse_settings
 from steps.runbooks.dispatch_alerts.payload import describe, parse_alerts
-from steps.runs.incidents.own_runs import arguments_of
 from steps.runs.incidents.targets import cluster_of
+from steps.runs.manifest import arguments_of
 from tiphys.install import pack
 from tiphys.local.events.triggers import EventRefused
 

@@ -12,8 +12,8 @@ from alerts_help import run_for_change, server_pod
 
 from eventsources import watch
 from steps.runbooks.dispatch_failure.step import Failure, dispatch_failure
-from steps.runs.incidents.own_runs import arguments_of
-from steps.runs.incidents.start import Incident, parse_time
+from steps.runs.incidents.start import Incident, parse_event_time
+from steps.runs.manifest import arguments_of
 from tiphys.local.events.check import check
 
 RECORDINGS = Path(__file__).parents[1] / "data" / "operator-pods"
@@ -82,7 +82,7 @@ def replay(name):
             run = run_for_change(None, pods.pop(line["deleted"]))
         if run:
             values = arguments_of(run)
-            times = parse_time(values["at"]), parse_time(values["ready-since"])
+            times = parse_event_time(values["at"]), parse_event_time(values["ready-since"])
             yield Failure(values["pod"], values["change"], *times), lock is not None
 
 

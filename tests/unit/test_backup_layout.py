@@ -11,8 +11,8 @@ from sample_dump import SAMPLE_DUMP
 
 from steps.backups.catalog.manifest import MANIFEST, File, Manifest
 from steps.backups.dumps import server_schema
-from steps.backups.dumps.base_names import BaseNames
 from steps.backups.dumps.layout import (
+    BaseNames,
     Chunk,
     Done,
     Histogram,

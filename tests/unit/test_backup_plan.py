@@ -9,7 +9,6 @@ import time
 import pytest
 from botocore.exceptions import ClientError, EndpointConnectionError, NoCredentialsError
 
-from steps.backups.dumping.chunks import IntegerRange, plan_ranges, split
 from steps.backups.dumping.memory import (
     FIXED_MIB,
     MAX_PART_BYTES,
@@ -20,6 +19,7 @@ from steps.backups.dumping.memory import (
     plan_memory,
 )
 from steps.backups.dumping.source_member import choose_source
+from steps.backups.dumping.split_table import IntegerRange, plan_ranges, split
 from steps.backups.dumps.columns import Column, primary_key_of
 from steps.backups.dumps.ddl_writer import account_literal, sql_account
 from steps.backups.dumps.key_ranges import KeyRange

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from steps.backups.binlogs.replay.filters import changed_users, ignored_tables
+from steps.backups.binlogs.replay.feed import changed_users, ignored_tables
 from steps.backups.recovery.target import parse_target
 from steps.clients.mysql.binlog.protocol import dump_request, parse_dump_request
 from steps.clients.mysql.gtid import Gtid, GtidSet

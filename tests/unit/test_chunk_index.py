@@ -7,8 +7,7 @@ import random
 import pytest
 from sample_dump import SAMPLE_DUMP
 
-from steps.backups.dumps.chunk_index import ChunkIndex, chunk_length
-from steps.backups.dumps.layout import DONE, Done, InvalidDump
+from steps.backups.dumps.layout import DONE, ChunkIndex, Done, InvalidDump, chunk_length
 
 MIB = 1024 * 1024
 

@@ -11,7 +11,8 @@ from click.testing import CliRunner
 from eventsources.triggerable import triggerable
 from steps.core.errors import BadParameters
 from steps.runbooks.game_day import plan
-from steps.runbooks.node_drain_drill import measure, preflight
+from steps.runbooks.node_drain_drill import step as measure
+from steps.runbooks.node_drain_drill import step as preflight
 from steps.runbooks.node_drain_drill.options import may_evict
 from tiphys.runs import arguments
 from tiphys.runs.rules import rules_by_parameter

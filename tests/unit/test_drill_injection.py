@@ -19,7 +19,7 @@ from steps.drills.faults.evidence import Target
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.registry import FAULTS
 from steps.drills.injection import Injection
-from steps.drills.parameters import DrillParameters
+from steps.drills.options import DrillParameters
 from steps.drills.run import Drill
 from steps.drills.workload.app_endpoint import AppEndpoint
 from steps.drills.workload.attempts import Attempt, Outcome

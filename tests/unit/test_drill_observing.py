@@ -13,6 +13,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.changes.restart import RestartEvent
 from steps.cluster.changes.restart_plan import Method, Plan
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.cluster.topology import Member
 from steps.core.errors import BadParameters
 from steps.drills.workload.app_endpoint import AppEndpoint
@@ -62,7 +63,9 @@ def test_application_impact_includes_failures_before_the_change() -> None:
 
 def test_application_is_monitored_only_if_measure_is_set() -> None:
     annotated = {"metadata": {"name": "demo", "annotations": {"tiphys.dev/app-url": "http://10.1.2.3/"}}}
-    kube = cast(Kube, SimpleNamespace(cluster=lambda name: annotated, find=lambda *named: None, namespace="tiphys"))
+    kube = cast(
+        Kube, SimpleNamespace(cluster=lambda name: Cluster(annotated), find=lambda *named: None, namespace="tiphys")
+    )
     assert endpoint_to_watch(kube, "demo", None, True, measure=True) == AppEndpoint("http://10.1.2.3/")
     assert endpoint_to_watch(kube, "demo", None, True, measure=False) is None
     assert endpoint_to_watch(kube, "demo", "none", True, measure=True) is None

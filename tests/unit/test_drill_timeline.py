@@ -14,13 +14,12 @@ from steps.drills.faults.evidence import Evidence, Proof, first_effect, left_gro
 from steps.drills.faults.registry import FAULTS
 from steps.drills.faults.samples import MemberSample, PodSample, group_snapshots, pod_sample
 from steps.drills.measurement import from_json, load, save, to_json
-from steps.drills.parameters import DrillParameters
+from steps.drills.options import DrillParameters
 from steps.drills.report import timeline as timeline_module
 from steps.drills.report.page import render
 from steps.drills.report.result import evaluate
 from steps.drills.report.timeline import NEVER_LOST, Moment, bands, phases, timeline
-from steps.drills.workload.attempts import Outcome, outcome_of_error
-from steps.drills.workload.steady_state import steady_since, unsteady
+from steps.drills.workload.attempts import Outcome, outcome_of_error, steady_since, unsteady
 
 
 def test_timeline_contains_every_event_of_a_crash() -> None:

@@ -8,9 +8,11 @@ import click
 import pytest
 
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.core.errors import BadParameters
+from steps.drills.options import APP_URL, APP_URL_ANNOTATION
 from steps.drills.workload import http_clients
-from steps.drills.workload.app_endpoint import ANNOTATION, APP_URL, AppEndpoint, find_app_endpoint
+from steps.drills.workload.app_endpoint import AppEndpoint, find_app_endpoint
 from steps.drills.workload.http_clients import ANSWER_SECONDS, Request, refusal, unsteady
 
 
@@ -58,8 +60,8 @@ class Api:
         found = {"shop": "10.0.0.5", "headless": "None"}.get(name)
         return None if found is None else {"spec": {"clusterIP": found}}
 
-    def cluster(self, name: str) -> dict[str, Any]:
-        return {"metadata": {"name": name, "annotations": {ANNOTATION: self.noted} if self.noted else None}}
+    def cluster(self, name: str) -> Cluster:
+        return Cluster(metadata={"name": name, "annotations": {APP_URL_ANNOTATION: self.noted} if self.noted else None})
 
 
 @pytest.mark.parametrize(
@@ -84,5 +86,5 @@ def test_url_defaults_to_the_cluster_annotation() -> None:
     assert find_app_endpoint(kube, "demo", None) == AppEndpoint("https://shop/", "10.0.0.5")
     assert find_app_endpoint(kube, "demo", "none") is None
     assert find_app_endpoint(cast(Kube, Api()), "demo", None) is None
-    with pytest.raises(BadParameters, match=ANNOTATION):
+    with pytest.raises(BadParameters, match=APP_URL_ANNOTATION):
         find_app_endpoint(cast(Kube, Api("gopher://x")), "demo", None)

@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 from incident_help import PODS, event, members, oracle, real
 
-from steps.runbooks.incident_report import own_runs, wording
+from steps.runbooks.incident_report import attribution as own_runs
+from steps.runbooks.incident_report import wording
 from steps.runbooks.incident_report.cause import diagnose
 from steps.runbooks.incident_report.evidence import ContainerRun, Evidence
 

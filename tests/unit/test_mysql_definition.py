@@ -134,7 +134,12 @@ def test_setting_without_a_value_is_refused() -> None:
 
 def test_refused_settings_create_no_objects() -> None:
     created: list[str] = []
-    kube = SimpleNamespace(find=lambda *_: None, all=lambda _: [], create=lambda resource, _: created.append(resource))
+    kube = SimpleNamespace(
+        find=lambda *_: None,
+        find_cluster=lambda _: None,
+        all=lambda _: [],
+        create=lambda resource, _: created.append(resource),
+    )
     for settings in ("max_connections", "datadir=/tmp"):
         with pytest.raises(BadParameters, match="mycnf"):
             create_or_update(cast(Kube, kube), "demo", ClusterRequest(3, 2, mycnf=settings))

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from topology_help import topology
 
+from steps.cluster.changes.frame import WIDTH
 from steps.cluster.changes.restart_plan import (
     Method,
     Plan,
@@ -22,14 +23,7 @@ from steps.cluster.changes.restart_plan import (
     server_instance,
 )
 from steps.core.errors import BadParameters
-from steps.runbooks.rolling_restart.step import (
-    WIDTH,
-    describe_dry_run,
-    format_time,
-    parse_time,
-    require_past,
-    rolling_restart,
-)
+from steps.runbooks.rolling_restart.step import describe_dry_run, format_time, parse_time, require_past, rolling_restart
 
 NOON = datetime(2026, 11, 21, 12, tzinfo=UTC)
 EARLY, LATE = "2026-11-21T11:00:00Z", "2026-11-21T12:00:03Z"

@@ -96,9 +96,9 @@ def test_dry_run_lists_actions_warnings_and_refusals() -> None:
     assert in_words(two, dry_run=False) == "remove server demo-2 (2 left)"
     dry_run_text = in_words(two, dry_run=True)
     assert dry_run_text.startswith(
-        "dry run: nothing was changed; planned actions: remove server demo-2 (2 left); warning: 2 servers"
+        "Dry run, nothing was changed. Planned actions: remove server demo-2 (2 left); warning: 2 servers"
     )
     refused = in_words(plan(current(), None, 0), dry_run=True)
-    assert "it would be refused: removing the last Router" in refused and "planned actions" not in refused
-    assert in_words(plan(current(), 3, 2), dry_run=True) == "dry run: nothing was changed; there is nothing to do"
+    assert "It would be refused: removing the last Router" in refused and "Planned actions" not in refused
+    assert in_words(plan(current(), 3, 2), dry_run=True) == "Dry run, nothing was changed. There is nothing to do"
     assert in_words(plan(current(), 3, 2), dry_run=False) == ""

@@ -12,9 +12,9 @@ import pytest
 import yaml
 
 from steps.backups.catalog.foreign_dumps import BACKUP, is_foreign
-from steps.backups.dumps import mysqlbackup
 from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.mysqlbackup import MySQLBackupStatus, dump_options, new_mysqlbackup, new_s3_secret
+from steps.cluster.operator import mysqlbackup
+from steps.cluster.operator.mysqlbackup import MySQLBackupStatus, dump_options, new_mysqlbackup, new_s3_secret
 from steps.core.errors import BadParameters
 from steps.runbooks.backup.operator import backup as operator_backup
 from tiphys.local.containers.aws_files import InvalidAwsFiles, bucket

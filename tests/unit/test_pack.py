@@ -22,7 +22,7 @@ from steps.core.declare import (
     step,
     target_options,
 )
-from steps.drills.parameters import DrillParameters
+from steps.drills.options import DrillParameters
 from workflows.pack import IMAGE, call, container, runbook, workflow_parameters
 from workflows.sizes import ATTEMPT_BYTES, EXECUTOR_MIB, MOVING, RUN_KIB
 

@@ -22,6 +22,7 @@ from steps.backups.physical.seeding.seed import BACKUP_ANNOTATION
 from steps.backups.physical.stored import Recording
 from steps.backups.scratch import records as record
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.copy import copy_of
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.spec.source import SourceSpec
@@ -109,14 +110,14 @@ def test_request_keeps_the_patterns_for_a_physical_backup():
 
 
 @pytest.mark.parametrize(
-    ("needs_dump", "existing"), [(["tables applies only to a dump"], None), ([], {"metadata": {}})]
+    ("needs_dump", "existing"), [(["tables applies only to a dump"], None), ([], Cluster(metadata={}))]
 )
 def test_latest_passes_over_a_physical_backup_that_cannot_serve_the_request(monkeypatch, needs_dump, existing):
     at = datetime.now(UTC)
     dump = Backup("dump", "shop", "ns", at, at, 0, 0, "tiphys", None, "8.4.2", "")
     catalog = Catalog(at, [replace(dump, name="files", method="physical"), dump])
     monkeypatch.setattr("steps.backups.physical.seeding.choice.read_catalog", lambda *_, **__: catalog)
-    kube = SimpleNamespace(namespace="ns", find=lambda *_: existing)
+    kube = SimpleNamespace(namespace="ns", find_cluster=lambda *_: existing)
     new = NewCluster(kube, None, "copy", ClusterRequest(1, 0), None, needs_dump)
     assert new.candidates("latest", "shop") == [dump]
     catalog.backups.remove(dump)

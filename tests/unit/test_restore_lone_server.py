@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from steps.backups.loading import cloning
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.core.errors import Temporary
 
@@ -18,7 +19,7 @@ class Namespace:
     def cluster(self, name):
         if not self.reachable:
             raise Temporary("no answer")
-        return {"metadata": self.metadata, "spec": self.spec}
+        return Cluster(metadata=self.metadata, spec=self.spec)
 
     def servers(self, name):
         return [{}] * self.pods

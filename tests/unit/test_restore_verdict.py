@@ -23,7 +23,7 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
 
     resolved = SimpleNamespace(source=None, name="b", ours=False, schemas=[], tables=[], left_out="")
     for name, value in {
-        "client.connect": SimpleNamespace(cluster=lambda name: {}, find=lambda resource, name: None),
+        "client.connect": SimpleNamespace(cluster=lambda name: {}, find_cluster=lambda name: None),
         "Bucket.from_environment": None,
         "request.resolve": resolved,
         "restore_from": MISSING,

@@ -7,8 +7,8 @@ import pytest
 import yaml
 from engine_simulation import Play, World
 
-from steps.backups.dumps.mysqlbackup import new_mysqlbackup
 from steps.clients.s3.settings import Settings
+from steps.cluster.operator.mysqlbackup import new_mysqlbackup
 from steps.core.errors import BadParameters
 from tiphys.local.engine.model import OUTPUTS
 from workflows import failover_drill, game_day, prune_backups, verify_backup

@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from steps.cluster.resource import Cluster
 from steps.cluster.version_path import Back, Version
 from steps.core.errors import TimedOut
 from steps.runbooks.upgrade_cluster.preflight import _previous_version
@@ -32,7 +33,7 @@ def kube_with(server_version, router_version):
     ("others", "expected"), [(("8.4.10", "8.4.9"), "8.4.9"), (("1-custom", "8.4.9"), "8.4.9"), (("lts",), "lts")]
 )
 def test_resumed_upgrade_rolls_back_to_the_lowest_version(others, expected):
-    cluster = {"metadata": {"name": "db"}, "spec": {"version": "8.4.11"}}
+    cluster = Cluster({"metadata": {"name": "db"}, "spec": {"version": "8.4.11"}})
     snapshot = SimpleNamespace(cluster=cluster, servers=servers("8.4.11", *others))
     assert _previous_version(kube_with("8.4.11", "8.4.11"), snapshot, Version(8, 4, 11)) == expected
 

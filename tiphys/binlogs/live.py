@@ -13,6 +13,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
+from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.core.polling import poll
 from tiphys.runs.api import Cluster
 from tiphys.runs.errors import NotFound
@@ -39,7 +40,7 @@ class LiveServer:
         clusters = {item["metadata"]["name"]: item for item in self._api.list("innodbclusters")}
         if self._cluster not in clusters:
             raise NotFound(f"the InnoDBCluster {self._cluster} no longer exists, so its password is unknown")
-        credentials = root_credentials(cast(Kube, self._api), clusters[self._cluster])
+        credentials = root_credentials(cast(Kube, self._api), InnoDBCluster(clusters[self._cluster]))
         with session(self._host, self._port, credentials, what="the live server") as connection:
             query(connection, "SET sql_mode = '', show_gipk_in_create_table_and_information_schema = ON")
             sql = query(connection, f"SHOW CREATE TABLE {name.sql}")[0][1]

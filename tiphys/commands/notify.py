@@ -28,7 +28,8 @@ def test(cluster: Cluster, timeout: float) -> None:
     """
     from steps.clients.kube.workflows import instance_labels, is_over, outputs_of, phase_of
     from steps.core.polling import poll
-    from steps.runs.notify.run import TEST_TEMPLATE, TRIGGER_LABEL, Run
+    from steps.runs.manifest import TRIGGER_LABEL
+    from steps.runs.notify.run import TEST_TEMPLATE, Run
     from tiphys.runs.arguments import workflow
     from tiphys.runs.errors import ToolError
 

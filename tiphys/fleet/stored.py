@@ -31,8 +31,9 @@ from steps.backups.catalog.listing import (
     read_head,
 )
 from steps.backups.catalog.verifications import read_verifications
-from steps.backups.dumps.layout import FOLDER, InvalidDump
+from steps.backups.dumps.layout import InvalidDump
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import CONCURRENCY, list_objects
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.clients.s3.settings import Settings

@@ -13,6 +13,7 @@ from steps.clients.kube.api import Object
 from steps.cluster.health.declared import judge_declaration
 from steps.cluster.health.finding import OK, UNKNOWN
 from steps.cluster.policy.declared import CONFIG_MAP
+from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.core.errors import StepError
 from tiphys.fleet.namespaces import Namespace, find_namespaces, list_clusters, read_namespace
 from tiphys.fleet.row import DETAILS, MISSING, Result, Row
@@ -80,7 +81,7 @@ def _row(namespace: Namespace, name: str, resource: Object | None, buckets: Buck
         row.health, note = health_of(resource, runs, now)
         if note and not (isinstance(namespace.runs, str) and row.health.outcome == UNKNOWN):
             row.notes.append(note)
-        row.notes += [finding.seen for finding in judge_declaration(namespace.declarations, resource)]
+        row.notes += [finding.seen for finding in judge_declaration(namespace.declarations, InnoDBCluster(resource))]
     if isinstance(namespace.runs, str):
         row.mark_unknown(namespace.runs, "drill")
     row.drill = last_drill(name, runs)

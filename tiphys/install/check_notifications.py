@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from steps.cluster.policy.settings import SETTINGS
 from steps.runs.notify import senders, settings, state
 from tiphys.install.findings import OK, WARNING, Finding
 from tiphys.install.kube import Kube
@@ -23,7 +24,7 @@ def check(kube: Kube) -> Finding:
 
     test = f"tiphys notify test -n {kube.namespace}"
     try:
-        annotations = read("configmaps", settings.SETTINGS).get("metadata", {}).get("annotations") or {}
+        annotations = read("configmaps", SETTINGS).get("metadata", {}).get("annotations") or {}
         name = annotations.get(settings.RENAMED, settings.NOTIFY_SECRET)
         found = settings.parse(read("secrets", name) or None, {}, name)
         stored = read("configmaps", state.STATE_CONFIGMAP).get("data") or {}

@@ -6,10 +6,10 @@ from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import urlsplit
 
-from steps.backups.dumps.layout import FOLDER
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION
 from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.retry import ObjectUnreadable, is_denied, translate_errors
 from steps.clients.s3.settings import CONFIG_MAP, SECRET, Settings
 from steps.core.errors import BadParameters, StepError

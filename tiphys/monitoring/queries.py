@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from steps.backups.status.max_age import BACKUP_DUE_HOURS
-from steps.runs.inspection.cluster_metrics import NO_BACKUP
+from steps.runs.inspection.outputs import NO_BACKUP
 from workflows.metrics import METRICS
 
 CLUSTER = ("cluster_namespace", "cluster")

@@ -14,6 +14,7 @@ from steps.backups.physical.stored import Recording
 from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectUnreadable
+from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.core.errors import Refused
 from steps.runbooks.prune_backups.retention import Candidate, Decision, decide
 from steps.runbooks.prune_backups.step import ownership_of, plan_backups, read_rules
@@ -36,7 +37,7 @@ def decisions(
         read: The runs that are currently reading each backup, by backup name.
         bucket: The catalog's bucket, from which adoptions and remembered rules are read.
     """
-    by_name = {str(item["metadata"]["name"]): item for item in clusters}
+    by_name = {str(item["metadata"]["name"]): InnoDBCluster(item) for item in clusters}
     decided: dict[str, Decision] = {}
     for cluster, backup_namespace in sorted({(item.cluster, item.namespace) for item in catalog.backups}):
         rules = read_rules(by_name.get(cluster) if backup_namespace == namespace else None, {})

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from steps.clients.kube.api import Object
 from steps.cluster.policy.declared import CONFIG_MAP, Declarations
+from steps.cluster.resource import Cluster as InnoDBCluster
 from tiphys.runs.api import Cluster
 from tiphys.runs.errors import NotFound, ToolError
 
@@ -18,7 +18,7 @@ def declarations_of(cluster: Cluster) -> Declarations:
         return Declarations(error=error.message)
 
 
-def clusters_with_declared(cluster: Cluster) -> list[Object]:
+def clusters_with_declared(cluster: Cluster) -> list[InnoDBCluster]:
     """Return the namespace's InnoDBClusters, with the labels and annotations from tiphys-clusters added."""
     declarations = declarations_of(cluster)
-    return [declarations.apply(item) for item in cluster.list("innodbclusters")]
+    return [declarations.apply(InnoDBCluster(item)) for item in cluster.list("innodbclusters")]

@@ -174,7 +174,7 @@ def scratch_cluster(
     )
     version = version_for(order.server_version)
     resource["spec"].update({"version": version} if version else {})
-    if model := SourceSpec.of({"metadata": {"name": order.cluster}, **source}) if source else stored:
+    if model := SourceSpec.of(Cluster({"metadata": {"name": order.cluster}, **source})) if source else stored:
         resource["spec"].update(scratch_fields(model, name))
     pod_spec = resource["spec"].get("podSpec") or {}
     resource["spec"]["podSpec"] = {**pod_spec, "terminationGracePeriodSeconds": GRACE_SECONDS}

@@ -1,7 +1,7 @@
 """Reads and validates the S3 settings in the environment, and creates a boto3 client from them.
 
 The templates set the environment from the Secret ``tiphys-s3`` (bucket location and credentials) and the ConfigMap
-``tiphys-settings`` (client options). `VARIABLES` lists all settings, and docs/s3.md documents them.
+``tiphys-settings`` (client options). `VARIABLES` lists all settings, and docs/settings.md documents them.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ VARIABLES = (
     Variable("S3_TIMEOUT_SECONDS", CONFIG_MAP, "s3-timeout-seconds", False, "Inactivity timeout for each request."),
     Variable("S3_PREFIX", CONFIG_MAP, "s3-prefix", False, "Folder for all data in a shared bucket. Default: none."),
 )
-"""All settings, in the same order as in docs/s3.md."""
+"""All settings, in the same order as in docs/settings.md."""
 
 TIMEOUT_SECONDS = 45.0
 ENCRYPTIONS = ("AES256", "aws:kms", "aws:kms:dsse")

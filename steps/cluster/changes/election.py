@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
-from steps.cluster.topology import Member, Topology
+from steps.cluster.topology import QUEUES_SQL, Member, Topology
 from steps.core.errors import StepError
 from steps.core.log import log
 
@@ -15,10 +15,6 @@ MAX_CAUGHT_UP_QUEUE = 100
 """A member is considered caught up if its applier queue has at most this many transactions."""
 
 WEIGHT_SQL = "SELECT @@global.group_replication_member_weight"
-QUEUES_SQL = (
-    "SELECT member_id, count_transactions_remote_in_applier_queue"
-    " FROM performance_schema.replication_group_member_stats"
-)
 
 
 def choose_primary(
@@ -59,4 +55,4 @@ def election_weights(topology: Topology, credentials: Credentials) -> dict[str, 
 def applier_queues(observer: Member, credentials: Credentials) -> dict[str, int]:
     """Return the length of each member's applier queue by member ID, as `observer` reports it."""
     with session(observer.address, SERVER_PORT, credentials, what=observer.pod) as connection:
-        return {str(member_id): int(length or 0) for member_id, length in query(connection, QUEUES_SQL)}
+        return {str(member_id): int(length or 0) for member_id, _, length in query(connection, QUEUES_SQL)}

@@ -13,6 +13,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.option_file import settings_of
 from steps.cluster.client import Kube
+from steps.cluster.operator.names import config_map
 from steps.core.errors import BadParameters, Refused, Temporary
 from steps.core.log import log
 
@@ -35,14 +36,9 @@ class StoredConfig:
     config_map: str
 
 
-def config_map_name(cluster: str) -> str:
-    """Return the name of the ConfigMap from which a cluster's pods copy their configuration."""
-    return f"{cluster}-initconf"
-
-
 def read_config_map(kube: Kube, cluster: str) -> tuple[str, str]:
     """Return the ConfigMap's copy of ``spec.mycnf`` and the ConfigMap's resourceVersion."""
-    config_map = kube.get("configmaps", config_map_name(cluster))
+    config_map = kube.get("configmaps", config_map(cluster))
     return extra_cnf(config_map), _version(config_map)
 
 
@@ -56,7 +52,7 @@ def operator_variables(kube: Kube, cluster: str) -> dict[str, str]:
 
     Users must not change these variables.
     """
-    data = kube.get("configmaps", config_map_name(cluster)).get("data") or {}
+    data = kube.get("configmaps", config_map(cluster)).get("data") or {}
     texts = {key: str(text) for key, text in data.items() if key.endswith((".cnf", MAIN_SUFFIX)) and key != EXTRA_KEY}
     return {name: key for key, text in texts.items() for name in settings_of(text)}
 
@@ -85,14 +81,14 @@ def write(kube: Kube, cluster: str, files: StoredConfig, previous: Sequence[Stor
         return None if mycnf is None else str(mycnf), _version(resource)
 
     def patch_spec(version: str) -> None:
-        kube.patch("innodbclusters", cluster, {"spec": {"mycnf": files.mycnf}}, resource_version=version)
+        kube.patch_cluster(cluster, {"spec": {"mycnf": files.mycnf}}, resource_version=version)
 
     def patch_config_map(version: str) -> None:
         data = {"data": {EXTRA_KEY: files.config_map}}
-        kube.patch("configmaps", config_map_name(cluster), data, resource_version=version)
+        kube.patch("configmaps", config_map(cluster), data, resource_version=version)
 
     _put(f"spec.mycnf of {cluster}", files.mycnf, [config.mycnf for config in previous], read_spec, patch_spec)
-    location = f"{EXTRA_KEY} of ConfigMap {config_map_name(cluster)}"
+    location = f"{EXTRA_KEY} of ConfigMap {config_map(cluster)}"
     _put(
         location,
         files.config_map,
@@ -102,8 +98,7 @@ def write(kube: Kube, cluster: str, files: StoredConfig, previous: Sequence[Stor
     )
     if read(kube, cluster) != files:
         raise Temporary(
-            f"{cluster}: spec.mycnf or ConfigMap {config_map_name(cluster)} was changed again while it was being "
-            "updated."
+            f"{cluster}: spec.mycnf or ConfigMap {config_map(cluster)} was changed again while it was being updated."
         )
 
 
@@ -131,7 +126,7 @@ def _put(
 
 def config_map_missing(error: BadParameters, cluster: str) -> BadParameters:
     return BadParameters(
-        f"{error} The operator creates ConfigMap {config_map_name(cluster)} together with the cluster, and no pod "
+        f"{error} The operator creates ConfigMap {config_map(cluster)} together with the cluster, and no pod "
         "can start without it."
     )
 

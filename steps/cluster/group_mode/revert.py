@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from steps.cluster.locks import multi_primary
+from steps.cluster.resource import Cluster
 from steps.core.errors import Temporary
 from steps.core.log import log
 
@@ -12,14 +13,13 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from datetime import datetime
 
-    from steps.clients.kube.api import Object
     from steps.cluster.client import Kube
 
 SECONDS = 120.0
 """Timeout for the switch back to single-primary mode."""
 
 
-def restore_single_primary(kube: Kube, cluster: Object, note: multi_primary.MultiPrimaryMode) -> None:
+def restore_single_primary(kube: Kube, cluster: Cluster, note: multi_primary.MultiPrimaryMode) -> None:
     """Switch back to single-primary mode and remove the multi-primary annotation.
 
     Raises:
@@ -29,7 +29,7 @@ def restore_single_primary(kube: Kube, cluster: Object, note: multi_primary.Mult
     from steps.cluster.group_mode.switch import roles, to_single
     from steps.cluster.topology import read_topology
 
-    name = str(cluster["metadata"]["name"])
+    name = cluster.name
     credentials = root_credentials(kube, cluster)
     topology = read_topology(kube, name, credentials=credentials)
     if not topology.members:
@@ -42,8 +42,8 @@ def restore_single_primary(kube: Kube, cluster: Object, note: multi_primary.Mult
 
 
 def overdue_clusters(
-    clusters: list[Object], phases: Mapping[str, str], now: datetime
-) -> list[tuple[Object, multi_primary.MultiPrimaryMode]]:
+    clusters: list[Cluster], phases: Mapping[str, str], now: datetime
+) -> list[tuple[Cluster, multi_primary.MultiPrimaryMode]]:
     """Return the clusters that must return to single-primary mode because their set-topology run has ended.
 
     Args:

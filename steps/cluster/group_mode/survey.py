@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.group_mode.plan import GroupInventory, Server
+from steps.cluster.operator import names
 from steps.cluster.topology import Topology
 from steps.core.errors import StepError
 
-SYSTEM_SCHEMAS = "('mysql', 'sys', 'information_schema', 'performance_schema', 'mysql_innodb_cluster_metadata')"
+SYSTEM_SCHEMAS = str(names.SYSTEM_SCHEMAS)
 SETTINGS_SQL = (
     "SELECT @@global.group_replication_single_primary_mode, @@global.transaction_isolation,"
     " @@global.auto_increment_increment, @@global.auto_increment_offset, @@global.server_id"

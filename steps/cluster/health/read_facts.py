@@ -58,8 +58,8 @@ def read_facts_of_snapshot(
     kube: Kube, snapshot: ClusterSnapshot, credentials: Credentials, *, timeout: float = 5.0
 ) -> Facts:
     """Read a cluster's `Facts`, starting from an existing snapshot. Anything that cannot be read is omitted."""
-    cluster = name_of(snapshot.cluster)
-    expected_routers = int((snapshot.cluster["spec"].get("router") or {}).get("instances", 0))
+    cluster = snapshot.cluster.name
+    expected_routers = snapshot.cluster.router_count
     status = (snapshot.cluster.get("status") or {}).get("cluster") or {}
     writes = reads = None
     # The Routers of a replica cluster send clients to the primary cluster, so their routes say nothing about this one.

@@ -16,6 +16,8 @@ from steps.cluster.health.placement import Note, Placement
 from steps.cluster.health.servers import Server
 from steps.cluster.health.storage import Volume, parse_df, quantity
 from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.operator.names import config_map
+from steps.cluster.resource import Cluster
 from steps.core.errors import StepError
 
 DF_SECONDS = 15.0
@@ -24,7 +26,7 @@ DF_SECONDS = 15.0
 def read_config(kube: Kube, cluster: str) -> tuple[str | None, str]:
     """Read ``spec.mycnf`` from the cluster's ConfigMap. Return `(text, "")`, or `(None, message)` on error."""
     try:
-        return cluster_config.extra_cnf(kube.get("configmaps", cluster_config.config_map_name(cluster))), ""
+        return cluster_config.extra_cnf(kube.get("configmaps", config_map(cluster))), ""
     except StepError as error:
         return None, str(error)
 
@@ -82,7 +84,7 @@ def _df(kube: Kube, pod: str, folder: str) -> tuple[tuple[int, int] | None, str]
     return usage, ""
 
 
-def read_placement(kube: Kube, cluster: Object, servers: Sequence[Object], routers: Sequence[Object]) -> Placement:
+def read_placement(kube: Kube, cluster: Cluster, servers: Sequence[Object], routers: Sequence[Object]) -> Placement:
     """Read the cluster's budgets, cordoned nodes and locks. Objects that cannot be read are set to None."""
     read_error, budgets, nodes = "", None, None
     try:
@@ -107,10 +109,10 @@ def read_placement(kube: Kube, cluster: Object, servers: Sequence[Object], route
     )
 
 
-def _notes(kube: Kube, cluster: Object, nodes: Sequence[Object]) -> list[Note]:
+def _notes(kube: Kube, cluster: Cluster, nodes: Sequence[Object]) -> list[Note]:
     """Return the locks that drills and runbooks hold for the cluster, one per workflow and location."""
     notes: list[Note] = []
-    name = name_of(cluster)
+    name = cluster.name
     if (lock := cluster_lock.read(cluster)) is not None:
         notes.append(_note(kube, f"cluster {name}", lock.workflow, lock.fault, lock.since, lock.expires))
     try:

@@ -12,13 +12,13 @@ from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
-from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.kube.workflows import OVER
 from steps.cluster.client import Kube
 from steps.cluster.locks import journal, multi_primary
 from steps.cluster.locks.record import ANNOTATION, SEEN_PRIMARY, ClusterLock, from_values, held_message, read_annotation
+from steps.cluster.resource import Cluster
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 
@@ -37,7 +37,7 @@ __all__ = [
 ]
 
 
-def read(cluster: Object) -> ClusterLock | None:
+def read(cluster: Cluster) -> ClusterLock | None:
     """Return the lock of an InnoDBCluster, or None if it is not locked. Multi-primary mode counts as a lock."""
     if (lock := read_annotation(cluster)) is not None:
         return lock
@@ -62,17 +62,16 @@ def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
         raise Refused(locked_message(cluster, holder))
     journal.add(kube, cluster, lock)
     annotations: dict[str, str | None] = {ANNOTATION: _annotation(lock)}
-    if SEEN_PRIMARY in (resource["metadata"].get("annotations") or {}):
+    if SEEN_PRIMARY in resource.annotations:
         # The health check records the primary in the annotation `SEEN_PRIMARY` to detect failovers.
         # Clear the recorded primary, so that a deliberate switch by this run is not mistaken for a failover.
         annotations[SEEN_PRIMARY] = None
     # The patch is conditional on the resourceVersion, so only one of two concurrent runs gets the lock.
     try:
-        kube.patch(
-            "innodbclusters",
+        kube.patch_cluster(
             cluster,
             {"metadata": {"annotations": annotations}},
-            resource_version=str(resource["metadata"]["resourceVersion"]),
+            resource_version=resource.resource_version,
         )
     except StepError:
         journal.remove(kube, lock.workflow)
@@ -96,14 +95,14 @@ def release(kube: Kube, cluster: str, workflow: str) -> None:
     journal.remove(kube, workflow)
 
     def change() -> None:
-        resource = kube.find("innodbclusters", cluster)
+        resource = kube.find_cluster(cluster)
         lock = None if resource is None else read_annotation(resource)
         if resource is None or lock is None or lock.workflow != workflow:
             return
         # Make the patch conditional on the resourceVersion, in case a new run has acquired the lock in the meantime.
         patch = {"metadata": {"annotations": {ANNOTATION: _annotation(lock.suspended) if lock.suspended else None}}}
         with suppress(NotFound):
-            kube.patch("innodbclusters", cluster, patch, resource_version=str(resource["metadata"]["resourceVersion"]))
+            kube.patch_cluster(cluster, patch, resource_version=resource.resource_version)
 
     retry_on_conflict(change, f"The lock of cluster {cluster} could not be released")
 

@@ -8,11 +8,11 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Any
 
-from steps.clients.kube.api import Object
 from steps.clients.kube.retry import retry_on_conflict
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.record import ClusterLock
+from steps.cluster.resource import Cluster
 from steps.core.errors import StepError, Temporary
 
 
@@ -88,18 +88,18 @@ def hold_lock(
         cluster_lock.try_to_release(kube, cluster, workflow)
 
 
-def interrupted_run(cluster: Object, workflow: str, runbook: str) -> ClusterLock | None:
+def interrupted_run(cluster: Cluster, workflow: str, runbook: str) -> ClusterLock | None:
     """Return the cluster lock if it is still held by an earlier attempt of this workflow and runbook, or else None."""
     lock = cluster_lock.read_annotation(cluster)
     return lock if lock is not None and (lock.workflow, lock.fault) == (workflow, runbook) else None
 
 
-def lock_refusals(cluster: Object, workflow: str) -> list[str]:
+def lock_refusals(cluster: Cluster, workflow: str) -> list[str]:
     """Return a list with the reason why a workflow cannot lock an InnoDBCluster, or an empty list if it can."""
     lock = cluster_lock.read(cluster)
     if lock is None or lock.workflow == workflow:
         return []
-    return [cluster_lock.locked_message(str(cluster["metadata"]["name"]), lock)]
+    return [cluster_lock.locked_message(cluster.name, lock)]
 
 
 def expiry_time(seconds: float) -> str:

@@ -12,11 +12,11 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.retry import retry_on_conflict
 from steps.cluster.client import Kube
 from steps.cluster.locks.record import held_message, read_annotation
+from steps.cluster.resource import Cluster
 from steps.core.errors import Refused
 
 ANNOTATION = "tiphys.dev/topology"
@@ -67,13 +67,13 @@ class MultiPrimaryMode:
         return bool(self.lifetime) or self.state != SETTLED
 
 
-def read(cluster: Object) -> MultiPrimaryMode | None:
+def read(cluster: Cluster) -> MultiPrimaryMode | None:
     """Return the multi-primary record of an InnoDBCluster, or None.
 
     A malformed annotation yields a record without a workflow, which is never undone automatically. ``set-topology``
     with mode=single-primary removes it.
     """
-    text = (cluster["metadata"].get("annotations") or {}).get(ANNOTATION)
+    text = cluster.annotations.get(ANNOTATION)
     if not text:
         return None
     try:
@@ -109,7 +109,7 @@ def remove(kube: Kube, cluster: str) -> None:
     """Remove a cluster's multi-primary annotation, if any. Raise Temporary if every attempt hits an update conflict."""
 
     def change() -> None:
-        resource = kube.find("innodbclusters", cluster)
+        resource = kube.find_cluster(cluster)
         if resource is not None and read(resource) is not None:
             with suppress(NotFound):
                 _patch(kube, resource, None)
@@ -128,10 +128,9 @@ def locked_message(cluster: str, workflow: str, since: str, expires: str) -> str
     )
 
 
-def _patch(kube: Kube, resource: Object, text: str | None) -> None:
+def _patch(kube: Kube, resource: Cluster, text: str | None) -> None:
     metadata = resource["metadata"]
-    kube.patch(
-        "innodbclusters",
+    kube.patch_cluster(
         str(metadata["name"]),
         {"metadata": {"annotations": {ANNOTATION: text}}},
         resource_version=str(metadata["resourceVersion"]),

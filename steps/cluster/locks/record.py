@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from steps.clients.kube.api import Object
+from steps.cluster.resource import Cluster
 
 ANNOTATION = "tiphys.dev/drill"
 """The InnoDBCluster annotation in which the lock is stored."""
@@ -67,9 +67,9 @@ def from_values(values: Any) -> ClusterLock:
     return ClusterLock(previous_state=previous_state, **texts)
 
 
-def read_annotation(cluster: Object) -> ClusterLock | None:
+def read_annotation(cluster: Cluster) -> ClusterLock | None:
     """Return the lock that a run holds on an InnoDBCluster, or None. A malformed lock has an empty `workflow`."""
-    text = (cluster["metadata"].get("annotations") or {}).get(ANNOTATION)
+    text = cluster.annotations.get(ANNOTATION)
     if not text:
         return None
     try:

@@ -15,7 +15,7 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, quoted, session
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import query_metadata, read_cluster_set
-from steps.cluster.operator.names import METADATA
+from steps.cluster.operator.names import METADATA, admin_secret, backup_secret, router_secret
 from steps.core.errors import StepError
 from steps.core.log import log
 
@@ -71,7 +71,7 @@ def is_internal(user: str, operator_accounts: Collection[str] = ()) -> bool:
 def names_in_secrets(kube: Kube, cluster: str) -> tuple[str, ...]:
     """Return the names of a cluster's operator and Router accounts, or an empty tuple if a Secret is missing."""
     try:
-        admin, router = kube.secret(f"{cluster}-privsecrets"), kube.secret(f"{cluster}-router")
+        admin, router = kube.secret(admin_secret(cluster)), kube.secret(router_secret(cluster))
         return admin["clusterAdminUsername"], router["routerUsername"]
     except (NotFound, KeyError):
         return ()
@@ -151,7 +151,7 @@ def revoke_foreign_access(
             query(connection, drop_statement(accounts))
             log("foreign-accounts-dropped", cluster=cluster, accounts=[user for user, _ in accounts])
         with suppress(NotFound):
-            secret = kube.secret(f"{cluster}-backup")
+            secret = kube.secret(backup_secret(cluster))
             backup = replace(root, user=secret["backupUsername"], password=secret["backupPassword"])
             if (backup.user, "%") in query(connection, _ACCOUNTS) and _rejects(primary, backup):
                 query(connection, "ALTER USER %s@'%' IDENTIFIED BY %s", [backup.user, backup.password])

@@ -1,5 +1,7 @@
 """The names that Oracle's operator and MySQL Shell give to a cluster's objects."""
 
+import re
+
 METADATA = "mysql_innodb_cluster_metadata"
 """The schema in which MySQL Shell describes a cluster's members and Routers."""
 
@@ -11,6 +13,9 @@ CONFIGURED_CONDITION = "mysql.oracle.com/configured"
 
 MEMBERSHIP_ANNOTATION = "mysql.oracle.com/membership-info"
 """Pod annotation with the member's ID, role and state, as JSON."""
+
+ROUTER_POD = re.compile(r"(.+)-router-[a-z0-9]{1,10}-[a-z0-9]{5}")
+"""Matches the name of a Router's pod. The group is the name of its cluster."""
 
 
 def data_claim(pod: str) -> str:

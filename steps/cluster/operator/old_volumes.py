@@ -16,7 +16,9 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
+from steps.cluster.operator.names import admin_secret
 from steps.cluster.operator.old_server import USER, OldServer
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import claim_name, pod_name
 from steps.cluster.topology import server_addresses
 from steps.cluster.waiting import ClusterSnapshot
@@ -32,7 +34,7 @@ MissingTransactions = Mapping[tuple[str, str], str]
 
 def leftover_claims(kube: Kube, cluster: str, servers: int) -> list[str]:
     """Return the existing volume claims that a new cluster would reuse, because StatefulSets match claims by name."""
-    if kube.find("innodbclusters", cluster) is not None:
+    if kube.find_cluster(cluster) is not None:
         return []
     return [name_of(claim) for claim in _claims(kube, cluster, servers)]
 
@@ -116,9 +118,9 @@ class OldVolumes:
     not_copied: set[str] = field(default_factory=set)
 
     @classmethod
-    def of(cls, kube: Kube, resource: Object, root: Credentials, servers: int) -> OldVolumes:
+    def of(cls, kube: Kube, resource: Cluster, root: Credentials, servers: int) -> OldVolumes:
         """Find the servers whose claims were created before the InnoDBCluster."""
-        cluster, created = name_of(resource), str(resource["metadata"]["creationTimestamp"])
+        cluster, created = resource.name, str(resource["metadata"]["creationTimestamp"])
         old_claims = {
             name_of(claim)
             for claim in _claims(kube, cluster, servers)
@@ -140,7 +142,7 @@ class OldVolumes:
         if all(pod in members for pod in self.pods):
             return ""
         try:
-            secret = self.kube.secret(f"{self.cluster}-privsecrets")
+            secret = self.kube.secret(admin_secret(self.cluster))
         except NotFound:
             return "waiting for the Secret with the operator's account"
         operator = Credentials(secret["clusterAdminUsername"], secret["clusterAdminPassword"], self.root.trust)

@@ -10,6 +10,7 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.cluster.version_path import Finding, Version, parse
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -49,7 +50,7 @@ class Operator:
         return version
 
 
-def read_operator(kube: Kube, cluster: Object, servers: Sequence[Object]) -> Operator | None:
+def read_operator(kube: Kube, cluster: Cluster, servers: Sequence[Object]) -> Operator | None:
     """Return the operator's version from the most reliable source that can be read, or None if there is none."""
     try:
         deployments = kube.everywhere("deployments", f"metadata.name={DEPLOYMENT}")
@@ -59,7 +60,7 @@ def read_operator(kube: Kube, cluster: Object, servers: Sequence[Object]) -> Ope
     return next(_candidates(deployments, cluster, servers), None)
 
 
-def _candidates(deployments: Sequence[Object], cluster: Object, servers: Sequence[Object]) -> Iterator[Operator]:
+def _candidates(deployments: Sequence[Object], cluster: Cluster, servers: Sequence[Object]) -> Iterator[Operator]:
     running = [
         Operator(tag, f"its Deployment in namespace {deployment['metadata']['namespace']}", is_sure=True)
         for deployment in deployments
@@ -71,7 +72,7 @@ def _candidates(deployments: Sequence[Object], cluster: Object, servers: Sequenc
     for pod in sorted(servers, key=lambda server: str(server["metadata"].get("creationTimestamp") or ""), reverse=True):
         if tag := _tag(pod["spec"], SIDECAR):
             yield Operator(tag, f"the sidecar of {name_of(pod)}")
-    annotation = str((cluster["metadata"].get("annotations") or {}).get(ANNOTATION) or "")
+    annotation = str(cluster.annotations.get(ANNOTATION) or "")
     if _TAG.fullmatch(annotation):
         yield Operator(annotation, "the annotation that was set when the cluster was created")
 

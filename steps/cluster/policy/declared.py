@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
 from steps.cluster.client import Kube
 from steps.cluster.policy.declaration import (
@@ -21,6 +20,7 @@ from steps.cluster.policy.declaration import (
     standard_value,
 )
 from steps.cluster.policy.production import is_production, is_protected
+from steps.cluster.resource import Cluster
 from steps.core.errors import Refused
 from steps.core.log import log
 from steps.core.template_version import is_unversioned_template
@@ -44,7 +44,7 @@ class Declarations:
     def parse(cls, data: Mapping[str, str] | None) -> Declarations:
         return cls({name: parse_declaration(text) for name, text in sorted((data or {}).items())})
 
-    def apply(self, cluster: Object) -> Object:
+    def apply(self, cluster: Cluster) -> Cluster:
         """Return a copy of a cluster with its declared labels and annotations added.
 
         If the InnoDBCluster and its declaration set the same key, the InnoDBCluster's value takes precedence. As an
@@ -56,7 +56,7 @@ class Declarations:
         safer = {key: value for key, value in entry.labels.items() if _is_safer(key, value)}
         labels = {**entry.labels, **(meta.get("labels") or {}), **safer}
         annotations = {**entry.annotations, **(meta.get("annotations") or {})}
-        return {**cluster, "metadata": {**meta, "labels": labels, "annotations": annotations}}
+        return Cluster({**cluster, "metadata": {**meta, "labels": labels, "annotations": annotations}})
 
     def problem(self, name: str) -> str:
         """Describe any problem with a cluster's entry in the ConfigMap tiphys-clusters, or return an empty string."""
@@ -77,19 +77,19 @@ class Declarations:
             return f"ConfigMap {CONFIG_MAP} forbids drills on {name}: set {DRILLS} to allowed there"
         return ""
 
-    def may_protect(self, cluster: Object) -> bool:
+    def may_protect(self, cluster: Cluster) -> bool:
         """Return whether a cluster is protected. Also return True if the ConfigMap tiphys-clusters is unreadable."""
         return bool(self.error) or is_protected(self.apply(cluster)["metadata"].get("labels"))
 
-    def missing(self, clusters: Iterable[Object]) -> list[str]:
+    def missing(self, clusters: Iterable[Cluster]) -> list[str]:
         """Return the names of the clusters that are declared in the ConfigMap tiphys-clusters but do not exist.
 
         `clusters` must contain every InnoDBCluster in the namespace.
         """
-        existing = {cluster["metadata"]["name"] for cluster in clusters}
+        existing = {cluster.name for cluster in clusters}
         return [name for name in self.entries if name not in existing]
 
-    def conflicts(self, cluster: Object) -> list[str]:
+    def conflicts(self, cluster: Cluster) -> list[str]:
         """Describe each label or annotation whose value on the InnoDBCluster differs from the declared value."""
         meta, effective = cluster["metadata"], self.apply(cluster)["metadata"]
         entry = self.entries.get(meta["name"], Declaration())
@@ -130,7 +130,7 @@ def read_declarations(kube: Kube, *, foreign: bool = False) -> Declarations:
     return Declarations.parse((config_map or {}).get("data"))
 
 
-def with_declared(kube: Kube, cluster: Object, *, strict: bool = False) -> Object:
+def with_declared(kube: Kube, cluster: Cluster, *, strict: bool = False) -> Cluster:
     """Return a cluster with its declared labels and annotations.
 
     Args:
@@ -138,12 +138,12 @@ def with_declared(kube: Kube, cluster: Object, *, strict: bool = False) -> Objec
             could cause data loss.
     """
     declarations = read_declarations(kube)
-    if strict and (problem := declarations.problem(cluster["metadata"]["name"])):
+    if strict and (problem := declarations.problem(cluster.name)):
         raise Refused.because([problem])
     return declarations.apply(cluster)
 
 
-def may_be_on(kube: Kube, cluster: Object, label: str) -> bool:
+def may_be_on(kube: Kube, cluster: Cluster, label: str) -> bool:
     """Return whether a cluster's opt-in label is "on". Also return True if its value cannot be determined.
 
     If the InnoDBCluster lacks the label, it is looked up in the ConfigMap tiphys-clusters. The value is unknown if

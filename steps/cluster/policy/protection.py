@@ -14,6 +14,7 @@ from typing import Any
 from steps.cluster import client
 from steps.cluster.policy.declaration import PROTECTED
 from steps.cluster.policy.declared import read_declarations
+from steps.cluster.resource import Cluster
 from steps.core.declare import outputs_folder
 from steps.core.errors import Refused
 from steps.core.log import log
@@ -49,7 +50,7 @@ def stops_for_approval(values: Mapping[str, Any], outputs: Any) -> bool:
     namespace, cluster, run = values["namespace"], values["cluster"], os.environ.get("TIPHYS_WORKFLOW", "")
     kube = client.connect(namespace)
     # Check a cluster that does not exist yet too, so that a restore asks before it creates a declared cluster.
-    resource = kube.find("innodbclusters", cluster) or {"metadata": {"name": cluster}}
+    resource = kube.find_cluster(cluster) or Cluster({"metadata": {"name": cluster}})
     if not (declarations := read_declarations(kube)).may_protect(resource):
         return False
     approved_at = _time(os.environ.get(APPROVED_AT, ""))

@@ -13,6 +13,7 @@ from steps.clients.kube.api import Object
 from steps.clients.mysql.option_file import loose_settings, merge_settings, read, settings_of
 from steps.cluster.client import CLUSTER_LABEL
 from steps.cluster.policy.production import is_production
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest, new_cluster
 from steps.cluster.spec.source import SourceSpec, lookup, walk
 
@@ -53,7 +54,7 @@ def spec_for(source: SourceSpec, name: str) -> tuple[dict[str, Any], list[str]]:
     return spec, omitted
 
 
-def copy_of(source: SourceSpec, name: str, request: ClusterRequest, settings: str = "") -> Object:
+def copy_of(source: SourceSpec, name: str, request: ClusterRequest, settings: str = "") -> Cluster:
     """Return the InnoDBCluster to create for a restore, based on the source cluster's spec.
 
     Args:

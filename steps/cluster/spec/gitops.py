@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps.clients.kube.api import Object
+from steps.cluster.resource import Cluster
 from steps.core.log import log
 
 ARGO_CD, FLUX, HELM = "Argo CD", "Flux", "Helm"
@@ -50,7 +51,7 @@ class Manager:
         return f"{self.tool} ({self.source})"
 
 
-def manager_of(cluster: Object) -> Manager | None:
+def manager_of(cluster: Cluster) -> Manager | None:
     """Detect from its metadata which tool manages an InnoDBCluster. Return None if it is not managed."""
     metadata = cluster["metadata"]
     if application := _application(metadata):
@@ -84,7 +85,7 @@ def _application(metadata: Object) -> str:
     return name.replace("_", "/")  # An Application outside Argo CD's namespace is tracked as NAMESPACE_NAME.
 
 
-def announce(cluster: Object, spec: Mapping[str, Any], advice: str = "") -> str:
+def announce(cluster: Cluster, spec: Mapping[str, Any], advice: str = "") -> str:
     """Log a warning that a GitOps tool may revert a change to a cluster.
 
     Return the warning together with the change to make in Git. If no such tool manages the cluster or `spec` is empty,
@@ -97,7 +98,7 @@ def announce(cluster: Object, spec: Mapping[str, Any], advice: str = "") -> str:
     manager = manager_of(cluster)
     if manager is None or not spec:
         return ""
-    name = cluster["metadata"]["name"]
+    name = cluster.name
     cause = "A sync" if manager.syncs else "The next helm upgrade"
     warning = f"{manager} manages {name}. {cause} may revert this change unless you also make it in Git. {advice}"
     if (mycnf := spec.get("mycnf")) and (masked := _SECRET_SETTING.sub(rf"\1{_HIDDEN}", mycnf)) != mycnf:

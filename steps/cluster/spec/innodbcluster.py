@@ -11,6 +11,7 @@ from steps.clients.kube.api import Object
 from steps.clients.mysql.option_file import canonical_text
 from steps.cluster.client import CLUSTER_LABEL
 from steps.cluster.config.settings_text import EXAMPLE, parse_settings
+from steps.cluster.resource import API_VERSION, KIND, Cluster
 from steps.core.errors import BadParameters
 from steps.core.parameters import Text
 from steps.core.parameters.spelling import RELEASES
@@ -154,7 +155,7 @@ def release_of(version: str, *in_use: str) -> str:
     return max([RELEASES[version], *releases], key=lambda release: int(release.rpartition(".")[2]))
 
 
-def new_cluster(cluster: str, request: ClusterRequest) -> Object:
+def new_cluster(cluster: str, request: ClusterRequest) -> Cluster:
     """Return the InnoDBCluster to create. By default, it is a test cluster that allows drills."""
     labels = {ENVIRONMENT_LABEL: "test", DRILLS_LABEL: "allowed", **request.labels}
     spec: dict[str, Any] = {
@@ -172,17 +173,12 @@ def new_cluster(cluster: str, request: ClusterRequest) -> Object:
         spec["version"] = release_of(request.version)
     if request.mycnf:
         spec["mycnf"] = my_cnf(request.mycnf)
-    return {
-        "apiVersion": "mysql.oracle.com/v2",
-        "kind": "InnoDBCluster",
-        "metadata": {"name": cluster, "labels": labels},
-        "spec": spec,
-    }
+    return Cluster(apiVersion=API_VERSION, kind=KIND, metadata={"name": cluster, "labels": labels}, spec=spec)
 
 
-def drills_of(cluster: Object) -> str:
+def drills_of(cluster: Cluster) -> str:
     """Return "allowed" if the cluster is labelled as allowing drills, and "forbidden" otherwise."""
-    allowed = (cluster["metadata"].get("labels") or {}).get(DRILLS_LABEL) == "allowed"
+    allowed = cluster.labels.get(DRILLS_LABEL) == "allowed"
     return "allowed" if allowed else "forbidden"
 
 
@@ -211,9 +207,9 @@ class Difference:
     notes: list[str]
 
 
-def compare(cluster: Object, request: ClusterRequest) -> Difference:
+def compare(cluster: Cluster, request: ClusterRequest) -> Difference:
     """Compare an existing InnoDBCluster with a request. Servers and Routers can be added but not removed."""
-    name, spec = cluster["metadata"]["name"], cluster["spec"]
+    name, spec = cluster.name, cluster["spec"]
     patch: dict[str, Any] = {}
     refusals, notes = [], []
     servers = int(spec.get("instances", 1))
@@ -242,7 +238,7 @@ def compare(cluster: Object, request: ClusterRequest) -> Difference:
     storage = ((template.get("resources") or {}).get("requests") or {}).get("storage")
     if storage and storage != request.storage:
         notes.append(f"volumes stay at {storage}, because the operator does not resize them")
-    labels = cluster["metadata"].get("labels") or {}
+    labels = cluster.labels
     changed = {key: value for key, value in request.labels.items() if labels.get(key) != value}
     if changed:
         patch["metadata"] = {"labels": changed}

@@ -13,6 +13,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.mysql.option_file import settings_of
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.source import lookup
 
 Size = dict[str, tuple[str, str]]
@@ -24,7 +25,7 @@ _DEFAULT_POOL_MIB = 128
 _MIB = {"": 2**-20, "k": 2**-10, "m": 1, "g": 2**10, "t": 2**20}
 
 
-def fit_quota(kube: Kube, cluster: Object) -> None:
+def fit_quota(kube: Kube, cluster: Cluster) -> None:
     """Add the resources without which the cluster's pods would be rejected. Values that it already has are kept."""
     try:
         required = required_resources(kube.all("resourcequotas"), kube.all("limitranges"))

@@ -9,13 +9,14 @@ from pathlib import Path
 from steps.clients.kube.api import Object
 from steps.clients.mysql.tls import is_required
 from steps.cluster import tls
+from steps.cluster.resource import Cluster
 
 RESOLV_CONF = Path("/etc/resolv.conf")
 LIFETIME = timedelta(days=30)
 CLOCK_SKEW = timedelta(hours=1)
 
 
-def add_certificates(cluster: Object, secret: Object, namespace: str) -> None:
+def add_certificates(cluster: Cluster, secret: Object, namespace: str) -> None:
     """If `mysql-tls-verify` is on, give a scratch cluster its own CA. `cluster` and `secret` are modified in place.
 
     The certificates are stored in the same Secret as the root password, so that they are deleted with the cluster.
@@ -24,7 +25,7 @@ def add_certificates(cluster: Object, secret: Object, namespace: str) -> None:
         return
     service = tls.service_name(cluster, namespace)
     names = sorted({f"*.{service.replace('{domain}', domain)}" for domain in _cluster_domains()})
-    secret["stringData"].update(issue(str(cluster["metadata"]["name"]), names))
+    secret["stringData"].update(issue(cluster.name, names))
     name = secret["metadata"]["name"]
     cluster["spec"].update(tlsUseSelfSigned=False, tlsCASecretName=name, tlsSecretName=name)
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from steps.clients.kube.api import Object
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL, drills_of
 from steps.cluster.spec.secrets import without_secrets
 from steps.core.errors import BadParameters
@@ -57,7 +57,7 @@ class SourceSpec:
     omitted: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, cluster: Object) -> SourceSpec:
+    def of(cls, cluster: Cluster) -> SourceSpec:
         """Return the configuration of a live InnoDBCluster. It may contain secrets."""
         metadata, spec = cluster["metadata"], cluster.get("spec") or {}
         return cls(

@@ -14,9 +14,10 @@ from typing import IO, Protocol
 import click
 
 from steps.backups.catalog.manifest import MANIFEST, File, Manifest
-from steps.backups.dumps.layout import DONE, FOLDER, backup_prefix
+from steps.backups.dumps.layout import DONE, backup_prefix
 from steps.backups.dumps.source import S3Source, Source, read_all
 from steps.clients.s3.bucket import Bucket, Upload
+from steps.clients.s3.folders import FOLDER
 from steps.core.declare import option, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import progress

@@ -25,6 +25,7 @@ from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.catalog.listing import BACKUP_NAME, Backup, Catalog, read_catalog
 from steps.backups.dumps import layout
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.folders import FOLDER as BACKUPS_FOLDER
 from steps.clients.s3.inventory import StoredObject, abort_upload, delete_objects, list_objects, list_uploads
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.core.log import Progress, log, progress
@@ -116,7 +117,7 @@ def _read_needs(bucket: Bucket, catalog: Catalog, ownership: Ownership, gone: Co
         ),
     }
     # Also list the backup folders, because the catalog can miss a backup that finishes while the catalog is being read.
-    for name in {*unfinished, *catalog.unreadable, *bucket.own.folders(f"{layout.FOLDER}/")} - settled:
+    for name in {*unfinished, *catalog.unreadable, *bucket.own.folders(f"{BACKUPS_FOLDER}/")} - settled:
         match = BACKUP_NAME.fullmatch(name)
         if match and match["cluster"] == cluster and (name in unfinished or bucket.keys(layout.backup_prefix(name))):
             with suppress(ValueError):  # Ignore a name with an invalid date, because Tiphys did not create it.

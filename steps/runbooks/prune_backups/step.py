@@ -26,8 +26,8 @@ from steps.backups.catalog.listing import (
     Catalog,
     read_catalog,
 )
-from steps.backups.dumps.layout import FOLDER
 from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import list_objects, list_uploads
 from steps.cluster.resource import Cluster
 from steps.core.declare import artifact, option, outputs_folder, parameter, step, target_options

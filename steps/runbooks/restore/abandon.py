@@ -6,8 +6,8 @@ from steps.backups.loading import state as restore_state
 from steps.backups.loading.load import LOCK_SECONDS
 from steps.backups.loading.rows import Target
 from steps.backups.loading.stored_request import ANNOTATION
+from steps.backups.loading.temporary_settings import put_back
 from steps.backups.loading.unfinished import CLONED_ANNOTATION, FINISHED_ANNOTATION, read_unfinished
-from steps.backups.recovery.temporary_settings import put_back
 from steps.backups.swap.replace import discard
 from steps.clients.mysql.connection import query
 from steps.cluster.client import CLUSTERS, Kube

@@ -12,6 +12,7 @@ import click
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.catalog.leases import read_lease
 from steps.backups.like import like
+from steps.backups.loading import temporary_settings
 from steps.backups.loading.disabled_events import disable_events, list_disabled
 from steps.backups.loading.grants import allow_partial_revokes
 from steps.backups.loading.load import RestoreOutputs
@@ -22,7 +23,6 @@ from steps.backups.physical.seeding.baseline import continuing, read_baseline
 from steps.backups.physical.seeding.choice import NewCluster, open_backup
 from steps.backups.physical.seeding.seed import seed
 from steps.backups.recovery import run as recovery
-from steps.backups.recovery import temporary_settings
 from steps.backups.recovery.replay_settings import source_values
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import query

@@ -16,10 +16,10 @@ from steps.backups.loading.cloning import can_start_alone, is_worth_cloning
 from steps.backups.loading.extensions import has_extensions
 from steps.backups.loading.load import check_empty, check_tables, is_older
 from steps.backups.loading.stored_request import CHOSEN, encode, parameters_of
+from steps.backups.loading.stranded_servers import wait_for_servers
 from steps.backups.physical.seeding.choice import NewCluster, check_same_backup, open_backup, unfinished_backup
 from steps.backups.recovery.conflicts import foresee
 from steps.backups.recovery.run import begun_backup
-from steps.backups.recovery.stranded_servers import wait_for_servers
 from steps.backups.recovery.target import find_plan, parse_target, recovery_options
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client, options

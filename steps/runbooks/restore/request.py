@@ -11,12 +11,12 @@ import click
 from steps.backups.catalog.foreign_dumps import BACKUP, find_foreign, is_foreign
 from steps.backups.catalog.leases import FOLDER, read_lease
 from steps.backups.catalog.listing import find_backup, parse_backup, read_catalog, read_head
-from steps.backups.catalog.partial_backups import best_of_latest, log_choice
 from steps.backups.dumps.layout import InvalidDump, backup_prefix
 from steps.backups.dumps.source import S3Source
 from steps.backups.loading.rows import Target
 from steps.backups.loading.stored_request import ANNOTATION, CHOSEN, Parameters, decode
 from steps.backups.loading.unfinished import UnfinishedRestore, continued_backup, read_unfinished
+from steps.backups.recovery.partial_backups import best_of_latest, log_choice
 from steps.clients.kube.pods import name_of
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.cluster.client import Kube

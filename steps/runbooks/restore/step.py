@@ -22,10 +22,10 @@ from steps.backups.loading.load import RestoreOutputs, restore_from
 from steps.backups.loading.primary import find_primary, on_primary
 from steps.backups.loading.rows import Target
 from steps.backups.loading.stored_request import ANNOTATION, CHOSEN, Parameters, parameters_of
+from steps.backups.loading.stranded_servers import clean_up_servers
 from steps.backups.loading.unlogged import never_alone
 from steps.backups.physical.seeding.choice import FINISHED_ANNOTATION, check_same_backup, unfinished_backup
 from steps.backups.recovery.run import begun_backup, check_recovery, recover
-from steps.backups.recovery.stranded_servers import clean_up_servers
 from steps.backups.recovery.target import find_plan, parse_target, recovery_options
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client, options

@@ -34,8 +34,8 @@ from steps.core.parameters import Text
 from steps.core.report.text import DRY_RUN
 from steps.core.report.verdict import count
 from steps.core.termination import stop_on_sigterm
-from steps.drills.workload.app_endpoint import app_url as app_url_option
-from steps.drills.workload.app_endpoint import app_verify_tls as app_verify_tls_option
+from steps.drills.options import app_url as app_url_option
+from steps.drills.options import app_verify_tls as app_verify_tls_option
 from steps.drills.workload.measure import (
     RESTART_INTERVAL_SECONDS,
     MeasuredImpact,

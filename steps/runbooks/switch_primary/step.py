@@ -39,8 +39,8 @@ from steps.core.polling import poll
 from steps.core.report.text import DRY_RUN
 from steps.core.report.verdict import count
 from steps.core.termination import stop_on_sigterm
-from steps.drills.workload.app_endpoint import app_url as app_url_option
-from steps.drills.workload.app_endpoint import app_verify_tls as app_verify_tls_option
+from steps.drills.options import app_url as app_url_option
+from steps.drills.options import app_verify_tls as app_verify_tls_option
 from steps.drills.workload.measure import MeasuredImpact, WorkloadMeasurement, endpoint_to_watch
 from steps.drills.workload.verification import clear_unless_diverged
 from steps.runbooks.switch_primary.plan import Candidate, Choice, choose, refusals

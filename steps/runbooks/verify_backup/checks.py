@@ -8,8 +8,8 @@ from pathlib import Path
 
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.manifest import MANIFEST, Manifest
-from steps.backups.comparison.accounts import compare_accounts
 from steps.backups.comparison.definitions import compare_definitions
+from steps.backups.comparison.inventory import compare_accounts
 from steps.backups.dumps.ddl_reader import create_table
 from steps.backups.dumps.layout import backup_prefix
 from steps.backups.dumps.metadata import read_plan

@@ -7,14 +7,12 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 
-from steps.backups.comparison.accounts import PASSWORD_HASH
 from steps.backups.comparison.checksums import TableChecksums
 from steps.backups.comparison.definitions import describe_difference, normalize
-from steps.backups.comparison.inventory import Inventory, ObjectName
+from steps.backups.comparison.inventory import PASSWORD_HASH, Inventory, ObjectName
 from steps.backups.dumps.ddl_reader import Statement
 from steps.backups.dumps.key_ranges import KeyRange
-from steps.backups.loading.adapt_program import with_reads_sql_data
-from steps.backups.loading.adapt_table import without_place
+from steps.backups.loading.adapt import with_reads_sql_data, without_place
 from steps.backups.loading.grants import object_of_grant
 from steps.backups.scratch.records import Difference
 from steps.clients.mysql.connection import quoted

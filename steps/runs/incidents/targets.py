@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
+from steps.cluster.operator.names import ROUTER_POD
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
 
@@ -26,7 +27,7 @@ def cluster_of(clusters: Iterable[Cluster], pod: str, statefulset: str = "") -> 
     } | by_name
     if (server := re.fullmatch(r"(.+)-[0-9]+", pod)) and server[1] in by_statefulset:
         return by_statefulset[server[1]]
-    if (router := re.fullmatch(r"(.+)-router-[a-z0-9]{1,10}-[a-z0-9]{5}", pod)) and router[1] in by_name:
+    if (router := ROUTER_POD.fullmatch(pod)) and router[1] in by_name:
         return by_name[router[1]]
     return by_statefulset.get(statefulset)
 

@@ -16,9 +16,7 @@ from steps.backups.catalog.listing import OPERATOR_REQUESTS
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.catalog.origin import origin_fields
 from steps.backups.dumping.watchdog import SnapshotLost
-from steps.backups.dumps import mysqlbackup
 from steps.backups.dumps.layout import InvalidDump, backup_prefix, dumps
-from steps.backups.dumps.mysqlbackup import MySQLBackupStatus, secret_name
 from steps.backups.dumps.source_settings import SourceSettings, read_settings
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
@@ -27,7 +25,9 @@ from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.default_encryption import require_default_encryption
 from steps.clients.s3.settings import Settings
 from steps.cluster.client import BACKUPS, CLUSTER_LABEL, Kube
+from steps.cluster.operator import mysqlbackup
 from steps.cluster.operator.accounts import FIXED_NAMES, internal_names, names_in_secrets
+from steps.cluster.operator.mysqlbackup import MySQLBackupStatus, secret_name
 from steps.cluster.topology import Topology
 from steps.core.errors import BadParameters, StepError, Temporary, TimedOut
 from steps.core.log import log

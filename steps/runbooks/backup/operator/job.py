@@ -16,12 +16,12 @@ from dataclasses import dataclass, field
 from steps.backups.dumping.primary_lock import block_ddl
 from steps.backups.dumping.snapshot import LOCK_TIMEOUT_SECONDS
 from steps.backups.dumping.watchdog import watch_snapshot
-from steps.backups.dumps.mysqlbackup import MySQLBackupStatus
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import BACKUPS, Kube
+from steps.cluster.operator.mysqlbackup import MySQLBackupStatus
 from steps.cluster.topology import Topology
 from steps.core import polling
 from steps.core.errors import StepError, TimedOut

@@ -15,8 +15,7 @@ import zstandard
 
 from steps.backups.catalog.manifest import MANIFEST, File, Manifest
 from steps.backups.dumps import layout
-from steps.backups.dumps.chunk_index import ENTRY, SUFFIX, chunk_length
-from steps.backups.dumps.layout import InvalidDump
+from steps.backups.dumps.layout import ENTRY, SUFFIX, InvalidDump, chunk_length
 from steps.backups.dumps.metadata import RestorePlan, read_plan
 from steps.backups.dumps.source import S3Source, Source, Stream, read_all
 from steps.backups.dumps.source_settings import SourceSettings
