@@ -188,7 +188,11 @@ def _wrap(module: ModuleType, path: str, wrapper: Callable[[_Function, str, Any]
         owner, attribute = target, "__new__" if issubclass(target, tuple) else "__init__"
     elif hasattr(target, "function"):
         owner, attribute = target, "function"
-    setattr(owner, attribute, wrapper(getattr(owner, attribute), path, detail))
+    method = inspect.getattr_static(owner, attribute)
+    if isinstance(method, classmethod):
+        setattr(owner, attribute, classmethod(wrapper(method.__func__, path, detail)))
+    else:
+        setattr(owner, attribute, wrapper(getattr(owner, attribute), path, detail))
 
 
 def _computed_attribute(name: str, getter: str) -> property:

@@ -36,7 +36,6 @@ from steps.backups.catalog.manifest import MANIFEST, NotADump
 from steps.backups.dumps.layout import backup_prefix
 from steps.backups.encryption import MAGIC
 from steps.backups.physical import monitor, protocol
-from steps.backups.physical import playback
 from steps.backups.physical.donor import serve
 from steps.backups.physical.protocol import Stage
 from steps.backups.physical.seeding.recipient import remove_channels, undo_replica_role
@@ -234,7 +233,7 @@ def test_tables_that_moved_to_new_schemas_during_the_backup_are_restored(with_mo
 
 
 def test_recipient_keeps_its_own_error_and_does_not_resume(with_moved_tables, tmp_path, monkeypatch, capsys):
-    monkeypatch.setattr(renames, "_later_directories", lambda *_: {})
+    monkeypatch.setattr(playback, "_later_directories", lambda *_: {})
     with serve(with_moved_tables[0], DONOR) as donor:
         with pytest.raises((mysql.connector.Error, StepError), match="Error on rename"):
             clone_from(donor, tmp_path / "data")

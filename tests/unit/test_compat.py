@@ -94,3 +94,11 @@ def test_removed_helpers_return_what_they_did():
     assert old("steps.backup.layout:index_of")(258) == b"\0\0\0\0\0\0\1\2"
     sizes = [old("steps.backup.objects:part_size")(8, number) for number in (0, 899, 900, 99_999)]
     assert sizes == [8, 8, 16, 5 * 1024**3]
+
+
+def test_released_functions_accept_a_cluster_as_a_plain_dict():
+    plain = {"metadata": {"name": "shop", "labels": {"tiphys.dev/drills": "allowed"}}, "spec": {"instances": 3}}
+    with pytest.warns(DeprecationWarning):
+        drills_of, source_spec = old("steps.mysql.innodbcluster:drills_of"), old("steps.mysql.source_spec:SourceSpec")
+    assert drills_of(plain) == drills_of(cluster=plain) == "allowed"
+    assert source_spec.of(plain).spec["instances"] == 3

@@ -1,6 +1,7 @@
 """Every import path of an earlier release resolves to the current object."""
 
 import importlib
+import pkgutil
 from pathlib import Path
 from types import ModuleType
 
@@ -11,8 +12,16 @@ import tiphys
 
 TABLES = [Path(package.__file__).with_name("moved.txt") for package in (steps, tiphys)]
 LINES = [line.split() for table in TABLES for line in table.read_text().splitlines() if not line.startswith("#")]
+TARGETS = dict(LINES)
 # Only modules and top-level names are tested here. test_released_api.py covers class members and calls.
 PATHS = [(old, new) for old, new in LINES if not set(old.partition(":")[2]) & set(".(")]
+PACKAGES = [(old.removesuffix(".*"), new) for old, new in PATHS if old.endswith(".*")]
+PATHS = [(old, new) for old, new in PATHS if not old.endswith(".*")] + [
+    (f"{old}.{module.name}", f"{new}.{module.name}")
+    for old, new in PACKAGES
+    for module in pkgutil.iter_modules(importlib.import_module(new).__path__)
+    if not module.ispkg and f"{old}.{module.name}" not in TARGETS
+]
 
 
 def resolve(text):
@@ -30,6 +39,7 @@ def test_old_import_path_resolves_to_the_new_one(old, new):
             attribute
             for attribute, value in vars(target).items()
             if not attribute.startswith("_") and not isinstance(value, ModuleType)
+            if f"{old}:{attribute}" not in TARGETS
         ]
     )
     for attribute in public:
@@ -42,6 +52,8 @@ def test_old_import_path_resolves_to_the_new_one(old, new):
 def test_unknown_name_still_raises_import_error():
     with pytest.raises(ImportError):
         importlib.import_module("steps.drill.nothing")
+    with pytest.raises(ImportError):
+        importlib.import_module("steps.kube.nothing")
     with pytest.raises(ImportError, match="Nothing"):
         exec("from steps.drill.measure import Nothing")
     assert not hasattr(importlib.import_module("steps.drill"), "Nothing")

@@ -11,7 +11,7 @@ from engine_simulation import End, Play, World
 from steps import cli
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.workflows import outputs_of, resume_patch, suspended_nodes
-from steps.cluster import client
+from steps.cluster import client, resource
 from steps.cluster.policy import protection
 from steps.cluster.policy.declaration import PROTECTED
 from steps.core.declare import StepCommand
@@ -43,9 +43,10 @@ class Cluster:
         self.refusals: list[str] = []
         monkeypatch.setattr(client, "connect", lambda namespace: self)
 
+    def find_cluster(self, name: str) -> resource.Cluster | None:
+        return resource.Cluster(metadata=self.metadata) if self.exists else None
+
     def find(self, kind: str, name: str) -> dict[str, Any] | None:
-        if kind == "innodbclusters":
-            return {"metadata": self.metadata} if self.exists else None
         if self.declared is None:
             raise Forbidden("access denied")
         return {"data": self.declared}

@@ -38,8 +38,8 @@ class StoredConfig:
 
 def read_config_map(kube: Kube, cluster: str) -> tuple[str, str]:
     """Return the ConfigMap's copy of ``spec.mycnf`` and the ConfigMap's resourceVersion."""
-    config_map = kube.get("configmaps", config_map(cluster))
-    return extra_cnf(config_map), _version(config_map)
+    stored = kube.get("configmaps", config_map(cluster))
+    return extra_cnf(stored), _version(stored)
 
 
 def extra_cnf(config_map: Object) -> str:

@@ -92,7 +92,7 @@ def clone_backup(
     with closing(Bucket.from_environment(connections=16)) as bucket, fail_on_sigterm(), read_lease(bucket, backup, run):
         opened = open_backup(bucket, backup)
 
-        def build() -> tuple[Object, Object]:
+        def build() -> tuple[Cluster, Object]:
             wanted, source = NewCluster(kube, bucket, cluster, requested, like).plan(opened)
             resource = checked_copy(kube, cluster, source, wanted, 1) if source else new_cluster(cluster, wanted)
             if source and source.name == cluster:

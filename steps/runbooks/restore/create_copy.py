@@ -10,7 +10,6 @@ import click
 
 from steps.backups.like import LIKE_ANNOTATION, SERVERS_ANNOTATION, earlier_copy, like, read_source, sized_like
 from steps.backups.loading.stored_request import mark_new_cluster
-from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.client import CLUSTERS, Kube
@@ -126,7 +125,7 @@ def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest,
     return created
 
 
-def checked_copy(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Object:
+def checked_copy(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Cluster:
     """Return the InnoDBCluster to create. Raise Refused if that cluster would be unable to start."""
     resource = copy_of(source, cluster, replace(wanted, servers=start_with), my_cnf(wanted.mycnf))
     resource["metadata"]["annotations"] = {LIKE_ANNOTATION: source.name, SERVERS_ANNOTATION: str(wanted.servers)}
