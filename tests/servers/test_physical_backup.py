@@ -35,7 +35,7 @@ from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.manifest import MANIFEST, NotADump
 from steps.backups.dumps.layout import backup_prefix
 from steps.backups.encryption import MAGIC
-from steps.backups.physical import monitor, protocol
+from steps.backups.physical import monitor, playback, protocol
 from steps.backups.physical.donor import serve
 from steps.backups.physical.protocol import Stage
 from steps.backups.physical.seeding.recipient import remove_channels, undo_replica_role
