@@ -13,6 +13,7 @@ from typing import Any, cast
 
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.resource import Cluster
 from steps.drills import measurement
 from steps.drills.report import result
 from steps.drills.workload import verification
@@ -36,7 +37,10 @@ class OneCluster:
         self.patches: dict[str, Any] = {}
 
     def cluster(self, name: str) -> Any:
-        return self.objects["innodbclusters"]
+        return Cluster(self.objects["innodbclusters"])
+
+    def patch_cluster(self, *arguments: Any, **options: Any) -> Any:
+        return self.patch("innodbclusters", *arguments, **options)
 
     def find(self, resource: str, name: str) -> Any:
         return self.objects[resource]

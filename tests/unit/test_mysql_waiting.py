@@ -12,6 +12,7 @@ import pytest
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import waiting
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.cluster.topology import Member, View, majority_topology
 from steps.cluster.waiting import ClusterSnapshot, wait_until
 from steps.core.errors import TimedOut
@@ -30,6 +31,7 @@ def test_crash_looping_server_is_logged_once_and_named_in_the_error(capsys: pyte
         return [{"metadata": {"name": "demo-0"}, "status": {"phase": "Running", "containerStatuses": [mysql]}}]
 
     found = {"spec": {"instances": 1}}
+    found = Cluster(found)
     kube = cast(Kube, SimpleNamespace(cluster=lambda name: found, servers=servers, routers=lambda name: list[Any]()))
     root = Credentials("root", "x")
     wait_until(

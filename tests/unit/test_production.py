@@ -2,7 +2,6 @@
 
 import ast
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -11,13 +10,14 @@ from steps.cluster.health.finding import health
 from steps.cluster.policy.declaration import ENVIRONMENT, PROTECTED
 from steps.cluster.policy.declared import Declarations
 from steps.cluster.policy.production import is_production, is_protected
+from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import ClusterRequest
 
 ROOT = Path(__file__).parents[2]
 
 
-def cluster(labels: dict[str, str]) -> dict[str, Any]:
-    return {"metadata": {"name": "shop", "labels": labels}}
+def cluster(labels: dict[str, str]) -> Cluster:
+    return Cluster(metadata={"name": "shop", "labels": labels})
 
 
 @pytest.mark.parametrize("value", ["production", "prod", "Prod", "PRODUCTION"])
