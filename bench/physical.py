@@ -45,7 +45,9 @@ bucket = Bucket.from_environment()
 atexit.register(lambda: print(time.process_time(), repr(open("/proc/self/status").read())))
 """
 BACK_UP = """
-from steps.runbooks.backup.step import Member, Selection, Topology, back_up
+from steps.backups.dumps.server_schema import Selection
+from steps.cluster.topology import Member, Topology
+from steps.runbooks.backup.step import back_up
 member = Member("id", address, 3306, "ONLINE", "PRIMARY", "", "bench-0", address)
 print(back_up(Topology(name, 1, (member,), member, True), root, bucket, "bench", Selection(), parallel=4,
     keyring=Keyring.read(os.environ), physical=name == "physical")[0].name, flush=True)

@@ -60,7 +60,7 @@ def dead_letter(template: str, origin: str, **data: str) -> dict[str, Any]:
     Args:
         template: Name of the requested WorkflowTemplate.
         origin: Source of the event, such as "webhook".
-        data: Additional fields. See :class:`steps.runbooks.reap.dead_letters.Letter`.
+        data: Additional fields. See :class:`steps.runbooks.reap.dead_letters.DeadLetter`.
     """
     return {
         "apiVersion": "v1",

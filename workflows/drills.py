@@ -97,7 +97,9 @@ def drill_template(
             with drill.parallel():
                 call(drill_report, report, artifacts={MEASUREMENT: measured})
                 # Release the cluster lock before the mutex, or else a queued repair would start and be refused.
-                call(drill_undo, undo, name="release-lock").continue_on = ContinueOn(failed=True, error=True)
+                # Keep the test rows, because the report step is verifying them at the same time.
+                release = call(drill_undo, undo, name="release-lock", values={"keep-ledger": "true"})
+                release.continue_on = ContinueOn(failed=True, error=True)
         with Steps(name="afterwards"):
             # Continue if the undo step fails, as it does in a stopped run that has inherited a `retryStrategy`.
             # Run the undo step before the report step, so that the measuring pod has time to save its results.

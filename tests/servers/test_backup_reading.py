@@ -267,7 +267,7 @@ sys.path.insert(0, {folder!r})
 from steps.runbooks.backup.step import back_up
 from steps.backups.dumps.server_schema import Selection
 from steps.clients.s3.bucket import Bucket
-from steps.clients.kube import client
+from steps.cluster import client
 import kubernetes.client, kubernetes.dynamic
 from backup_server import alone
 from mysql_group import ROOT

@@ -68,7 +68,7 @@ def test_junit_time_includes_the_examination(team, fast_clock, tmp_path, monkeyp
         return examine(*values)
 
     examine = step.examine
-    monkeypatch.setattr(step, "examine", slow_examine)
+    monkeypatch.setattr(f"{command.function.__module__}.examine", slow_examine)
     add_stopped_cluster(team, "shop")
     with pytest.raises(FoundCritical):
         command.function(team.namespace, *arguments)

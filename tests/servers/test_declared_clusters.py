@@ -13,6 +13,7 @@ from steps.clients.kube.errors import error_for_status
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import ClusterSet
 from steps.cluster.policy.declared import read_declarations, with_declared
+from steps.cluster.resource import Cluster
 from steps.core.errors import FoundCritical, Refused
 from steps.drills import guards
 from steps.drills.faults.registry import get_fault
@@ -118,7 +119,7 @@ def test_pruning_and_game_days_work_with_the_roles_of_0_1_0(team, forbid, old_te
 @pytest.mark.parametrize(("version", "reason"), [("", "db has opted out"), ("0.2.0", "")])
 def test_forbidden_config_map_ends_only_an_archiver_of_0_1_0(team, forbid, old_template, monkeypatch, version, reason):
     monkeypatch.setenv("TIPHYS_TEMPLATE_VERSION", version)
-    watch = _ClusterWatch(team, add_cluster(team, "db"), lambda: "")
+    watch = _ClusterWatch(team, Cluster(add_cluster(team, "db")), lambda: "")
     forbid()
     watch.addresses()
     assert watch.reason_to_end() == reason
@@ -140,7 +141,7 @@ def test_template_of_0_1_0_uses_readable_declarations_and_respects_other_namespa
 
 def test_archiver_of_a_declared_cluster_survives_a_typing_error_and_ends_when_it_opts_out(team, monkeypatch):
     monkeypatch.delenv("S3_BUCKET", raising=False)
-    watch = _ClusterWatch(team, add_cluster(team, "db"), lambda: "")
+    watch = _ClusterWatch(team, Cluster(add_cluster(team, "db")), lambda: "")
     declare(team, db="labels: {binlogs: on}")
     with pytest.raises(ScheduleProblem, match="^S3: "):
         reconcile(team, datetime.now(UTC))

@@ -24,6 +24,7 @@ from steps.clients.mysql.connection import close, query
 from steps.cluster.client import Kube
 from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
 from steps.cluster.policy.settings import SETTINGS
+from steps.cluster.resource import Cluster
 from steps.cluster.topology import Topology, majority_topology, read_views
 from steps.core.errors import Refused
 from steps.core.termination import stop_on_sigterm
@@ -68,8 +69,13 @@ class FakeKube:
     def get(self, resource: str, name: str) -> Object:
         return copy.deepcopy(self.objects[resource, name])
 
-    def cluster(self, name: str) -> Object:
-        return self.get("innodbclusters", name)
+    def cluster(self, name: str) -> Cluster:
+        return Cluster(self.get("innodbclusters", name))
+
+    find_cluster = cluster
+
+    def patch_cluster(self, name: str, change: Object, resource_version: str = "") -> None:
+        self.patch("innodbclusters", name, change, resource_version)
 
     def patch(self, resource: str, name: str, change: Object, resource_version: str = "") -> None:
         def merge(into: Object, new: Object) -> None:

@@ -268,5 +268,5 @@ def test_recreated_cluster_recovers_from_the_lost_installation(root):
     lost, backup = archive(root, 20, THEM)
     empty, _ = archive(root, 1, US)
     cluster = {"metadata": {"creationTimestamp": empty.created.isoformat()}}
-    kube = SimpleNamespace(namespace="tiphys", find=lambda *_: cluster)
+    kube = SimpleNamespace(namespace="tiphys", find_cluster=lambda _: Cluster(cluster))
     assert recovery(root, kube=kube, into="demo") == (backup, lost.archive.history.name)

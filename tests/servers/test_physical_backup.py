@@ -135,7 +135,7 @@ def test_unfinished_restore_is_not_continued_for_another_source(stored, bucket, 
     begun = Cluster(metadata={"annotations": {BACKUP_ANNOTATION: name}}, spec={})
     kube = SimpleNamespace(namespace="tiphys", find=lambda *_: begun, find_cluster=lambda _: begun)
     monkeypatch.setattr("steps.cluster.client.connect", lambda _: kube)
-    monkeypatch.setattr("steps.backups.loading.primary.on_primary", lambda *_: sys.exit(f"continued {name}"))
+    monkeypatch.setattr("steps.runbooks.restore.step.on_primary", lambda *_: sys.exit(f"continued {name}"))
     monkeypatch.setattr(
         "steps.runbooks.restore.find_backup._physical_outputs", lambda *_, **__: sys.exit(f"continued {name}")
     )

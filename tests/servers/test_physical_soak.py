@@ -56,22 +56,22 @@ pytestmark = pytest.mark.soak
 STAGES = pytest.mark.parametrize("stage", [Stage.FILE_COPY, Stage.PAGE_COPY, Stage.REDO_COPY], ids=lambda s: s.name)
 KILLED_STEP = """
 import os, sys, pytest, physical_help
-from steps.clients.s3.bucket import Bucket
+from steps.s3.bucket import Bucket
 physical_help.at_stage(pytest.MonkeyPatch(), int(sys.argv[1]), lambda: os.kill(os.getpid(), 9))
 physical_help.take(Bucket.from_environment(), sys.argv[2], "killed")
 """
 RELEASED_CODE = """
 import os, sys
-from steps.core.errors import StepError
+from steps.errors import StepError
 if os.path.isdir("steps/dumps"):
-    from steps.backups.catalog.listing import find_backup, read_catalog
-    from steps.backups.catalog.manifest import Manifest
-    from steps.backups.dumps.source import read_all
-    from steps.runbooks.prune_backups.step import Bucket, apply, make_plan, read_rules
+    from steps.dumps.catalog import find_backup, read_catalog
+    from steps.dumps.manifest import Manifest
+    from steps.dumps.source import read_all
+    from steps.prune_backups.step import Bucket, apply, make_plan, read_rules
 else:
-    from steps.backups.catalog.listing import find_backup as find_backup, read_catalogue as read_catalog
-    from steps.runbooks.prune_backups.step import Bucket, Manifest, carry_out as apply, make_plan, rules_of as
-    read_rules from steps.backups.dumps.source import read_all
+    from steps.backup.catalogue import find as find_backup, read_catalogue as read_catalog
+    from steps.backup.prune import Bucket, Manifest, carry_out as apply, make_plan, rules_of as read_rules
+    from steps.backup.source import read_all
 assert all(module.__file__.startswith(os.getcwd()) for name, module in sys.modules.items() if name[:6] == "steps.")
 bucket, cluster = Bucket.from_environment(), "released"
 catalog = read_catalog(bucket)

@@ -27,6 +27,7 @@ from steps.backups.scratch.recovery import ScratchRecovery
 from steps.backups.swap.catalog import read_catalog as read_live_catalog
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.inventory import server_time
+from steps.cluster.resource import Cluster
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError
 from steps.runbooks.recover_table import step
 from steps.runbooks.recover_table.cleanup import settle
@@ -125,7 +126,12 @@ def set_global(server):
 def test_preflight_holds_the_backup_unless_it_is_a_dry_run(shop, monkeypatch):
     (mistake,) = shop.commit("DELETE FROM app.orders")
     shop.catch_up()
-    kube = SimpleNamespace(namespace="tiphys", find=lambda *_: None, cluster=lambda name: {"metadata": {"name": name}})
+    kube = SimpleNamespace(
+        namespace="tiphys",
+        find=lambda *_: None,
+        find_cluster=lambda _: None,
+        cluster=lambda name: Cluster(metadata={"name": name}),
+    )
     monkeypatch.setattr(step.client, "connect", lambda _: kube)
     monkeypatch.setattr(step, "find_primary", lambda *_: live(shop))
     monkeypatch.setattr(step.Bucket, "from_environment", lambda **_: shop.bucket)

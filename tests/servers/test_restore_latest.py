@@ -14,6 +14,7 @@ from steps.backups.catalog.manifest import Manifest
 from steps.backups.recovery import target as recovery_target
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.inventory import delete_objects
+from steps.cluster.resource import Cluster
 from steps.core.errors import Refused
 from steps.runbooks.restore import request
 
@@ -66,7 +67,7 @@ def logged(capsys, event):
 
 def plan(bucket, backup="latest", created=None, into="copy", **target):
     live = created and {"metadata": {"creationTimestamp": created.isoformat()}}
-    kube = SimpleNamespace(namespace="tiphys", find=lambda *_: live)
+    kube = SimpleNamespace(namespace="tiphys", find_cluster=lambda _: live and Cluster(live))
     return recovery_target.find_plan(bucket, backup, "shop", "tiphys", RecoveryTarget(**target), kube, into)
 
 

@@ -1191,7 +1191,7 @@ spec:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
                 - name: keep-ledger
-                  value: '{{workflow.parameters.keep-ledger}}'
+                  value: "true"
             continueOn:
               error: true
               failed: true

@@ -1269,7 +1269,7 @@ spec:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
                 - name: keep-ledger
-                  value: '{{workflow.parameters.keep-ledger}}'
+                  value: "true"
             continueOn:
               error: true
               failed: true

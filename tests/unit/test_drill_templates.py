@@ -1,10 +1,18 @@
-"""The approval form times out, and a timeout counts as a rejection."""
+"""Tests of the drill templates: the approval form, and the release of the cluster lock."""
 
 from __future__ import annotations
 
 import pytest
 
 from workflows import drills, failover_drill, game_day, node_drain_drill
+
+
+@pytest.mark.parametrize("module", [failover_drill, node_drain_drill])
+def test_lock_is_released_without_deleting_the_rows_that_the_report_verifies(module):
+    drill = next(each for each in module.build().to_dict()["spec"]["templates"] if each["name"] == "drill")
+    report, release = drill["steps"][-1]
+    assert report["template"] == "drill-report"
+    assert {"name": "keep-ledger", "value": "true"} in release["arguments"]["parameters"]
 
 
 @pytest.mark.parametrize("module", [failover_drill, node_drain_drill, game_day])
