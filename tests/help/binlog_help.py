@@ -22,8 +22,9 @@ from steps.backups.dumps.server_schema import Selection
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.operator.accounts import account_for
 from steps.core.errors import StepError
-from steps.runbooks.archive_binlogs.account import account_for, create_account
+from steps.runbooks.archive_binlogs.account import create_account
 from steps.runbooks.archive_binlogs.archiver import Archiver
 from steps.runbooks.archive_binlogs.history import end_history, history_of, open_history
 from steps.runbooks.archive_binlogs.monitor import Monitor

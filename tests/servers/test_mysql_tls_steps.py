@@ -19,9 +19,10 @@ from steps.clients.mysql.connection import SERVER_PORT, session
 from steps.clients.mysql.tls import SETTING, VARIABLE
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
+from steps.cluster.operator.accounts import account_for
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Refused, StepError
-from steps.runbooks.archive_binlogs.account import account_for, create_account
+from steps.runbooks.archive_binlogs.account import create_account
 from steps.runbooks.check_all_clusters.step import check_all_clusters
 from steps.runbooks.deploy_cluster.step import create_or_update
 from steps.runbooks.incident_report.step import incident_report

@@ -6,6 +6,7 @@ the source's operator and Routers.
 
 from __future__ import annotations
 
+import hmac
 import re
 from collections.abc import Collection
 from contextlib import suppress
@@ -20,6 +21,10 @@ from steps.core.errors import StepError
 from steps.core.log import log
 
 ARCHIVER = "tiphys_binlogs"
+ADMIN_KEYS = ("clusterAdminUsername", "clusterAdminPassword")
+ROUTER_KEYS = ("routerUsername", "routerPassword")
+"""The keys of the user name and the password in the operator's Secrets."""
+
 FIXED_NAMES = (
     "mysql.infoschema",
     "mysql.session",
@@ -66,6 +71,13 @@ def is_internal(user: str, operator_accounts: Collection[str] = ()) -> bool:
     if user in FIXED_NAMES or _GENERATED_NAME.fullmatch(user):
         return True
     return user in operator_accounts if operator_accounts else bool(_OPERATOR_NAME.fullmatch(user))
+
+
+def account_for(administrator: Credentials, cluster_uid: str) -> Credentials:
+    """Return the archiver's credentials. The password is derived from the administrator's, so it needs no Secret."""
+    digest = hmac.digest(administrator.password.encode(), f"{ARCHIVER} {cluster_uid}".encode(), "sha256")
+    # The prefix "Aa1-" supplies the character classes that `validate_password` requires.
+    return Credentials(ARCHIVER, f"Aa1-{digest.hex()}", administrator.trust)
 
 
 def names_in_secrets(kube: Kube, cluster: str) -> tuple[str, ...]:

@@ -2,20 +2,11 @@
 
 from __future__ import annotations
 
-import hmac
-
 from steps.clients.mysql.connection import Connection, Credentials, query
 from steps.cluster.operator.accounts import ARCHIVER
 from steps.core.log import log
 
 USER = ARCHIVER
-
-
-def account_for(administrator: Credentials, cluster_uid: str) -> Credentials:
-    """Return the account's credentials. The password is derived from the administrator's, so it needs no Secret."""
-    digest = hmac.digest(administrator.password.encode(), f"{USER} {cluster_uid}".encode(), "sha256")
-    # The prefix "Aa1-" supplies the character classes that `validate_password` requires.
-    return Credentials(USER, f"Aa1-{digest.hex()}", administrator.trust)
 
 
 def create_account(primary: Connection, account: Credentials) -> None:

@@ -20,6 +20,7 @@ from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import read_cluster_set
 from steps.cluster.credentials import root_credentials
+from steps.cluster.operator.accounts import account_for
 from steps.cluster.policy.declared import may_be_on
 from steps.cluster.resource import Cluster
 from steps.cluster.restores.state import read_restores
@@ -28,14 +29,16 @@ from steps.cluster.topology import server_addresses
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
+from steps.core.polling import now
 from steps.core.termination import stop_on_sigterm
-from steps.runbooks.archive_binlogs.account import account_for, create_account
+from steps.runbooks.archive_binlogs.account import create_account
 from steps.runbooks.archive_binlogs.archiver import Archiver
 from steps.runbooks.archive_binlogs.bundler import bundling
 from steps.runbooks.archive_binlogs.history import end_history, history_of, open_history
 from steps.runbooks.archive_binlogs.monitor import Monitor
 
 SETUP_RETRY_SECONDS = 2.0
+ROTATION_CHECK_SECONDS = 10.0
 
 
 @dataclass(frozen=True)
@@ -114,6 +117,30 @@ class _ClusterWatch:
         return self._terminated() or self._reason
 
 
+class _RootWatch:
+    """Detects a new root password, so that the archiver replaces the password that it derived from the old one.
+
+    Attributes:
+        credentials: The newest root credentials that the servers have accepted.
+    """
+
+    def __init__(self, kube: Kube, watch: _ClusterWatch, credentials: Credentials) -> None:
+        self._kube, self._watch, self.credentials = kube, watch, credentials
+        self._checked_at = now()
+
+    def addresses(self) -> dict[str, str]:
+        """Return the servers' addresses, and check the Secret if that is due. The monitor's thread calls this."""
+        addresses = self._watch.addresses()
+        if now() - self._checked_at >= ROTATION_CHECK_SECONDS:
+            self._checked_at = now()
+            # Keep archiving with the old account if the Secret is unreadable, or was changed before MySQL.
+            with suppress(StepError):
+                current = root_credentials(self._kube, self._watch.resource)
+                if current.password != self.credentials.password and read_logs(addresses, current):
+                    self.credentials = current
+        return addresses
+
+
 def _archive(kube: Kube, bucket: Bucket, watch: _ClusterWatch, keyring: Keyring | None, max_lag: float) -> int:
     """Set up the archiver's account and the binlog history, then start archiving.
 
@@ -142,12 +169,13 @@ def _archive(kube: Kube, bucket: Bucket, watch: _ClusterWatch, keyring: Keyring 
     restored = restores[0].rstrip("/").rpartition("/")[2] if restores else ""
     history = history_of(watch.resource, member.group, administrator.user)
     archive = open_history(bucket, history, logs, restored, administrator)
-    monitor = Monitor(watch.addresses, account, member.group)
+    root = _RootWatch(kube, watch, administrator)
+    monitor = Monitor(root.addresses, account, member.group)
     archiver = Archiver(archive, monitor, account, keyring, max_lag)
     try:
-        archiver.run(lambda: watch.reason_to_end() or monitor.needs_setup)
+        archiver.run(lambda: watch.reason_to_end() or monitor.needs_setup or root.credentials != administrator)
     except HistoryForked as error:
-        end_history(archive, str(error), read_logs(watch.addresses(), administrator), administrator)
+        end_history(archive, str(error), read_logs(watch.addresses(), root.credentials), root.credentials)
     return archiver.transactions
 
 

@@ -1,0 +1,12 @@
+"""The declaration of `rotate-credentials`. It needs no rollback, because no intermediate state rejects a login."""
+
+from steps.core.runbook import PREFLIGHT, Declaration
+
+RUNBOOK = Declaration(name="rotate-credentials", changes=("settings",), dry_run=PREFLIGHT, account="tiphys-credentials")
+
+STEPS = {
+    "rotate-credentials": (
+        "steps.runbooks.rotate_credentials.step:rotate_credentials",
+        "Change the passwords of root, the operator and the Routers.",
+    ),
+}

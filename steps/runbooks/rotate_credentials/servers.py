@@ -1,0 +1,128 @@
+"""Reads and changes the passwords on a cluster's servers. Statements contain only hashes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, refuses_statement, session
+from steps.clients.mysql.password_hash import hash_like, matches
+from steps.cluster.client import CLUSTER_LABEL, Kube
+from steps.cluster.primary import primary_session
+from steps.cluster.resource import Cluster
+from steps.cluster.tls import trust_for
+from steps.cluster.topology import read_views, server_addresses
+from steps.core.errors import StepError, Temporary, TimedOut
+from steps.core.log import log
+from steps.core.polling import poll
+from steps.runbooks.rotate_credentials.plan import StoredAccount
+from steps.runbooks.rotate_credentials.secret import OPERATOR, ROOT, read_secret
+
+_ACCOUNTS_SQL = """
+SELECT CAST(host AS CHAR), CAST(plugin AS CHAR), CAST(authentication_string AS CHAR),
+  CAST(COALESCE(user_attributes ->> '$.additional_password', '') AS CHAR)
+FROM mysql.user WHERE user = %s AND plugin LIKE '%password' AND authentication_string <> '' ORDER BY 1
+"""
+
+
+class Servers:
+    """The members and read replicas of one cluster.
+
+    Attributes:
+        login: The operator's account, which also works if the root Secret was changed before MySQL. If no server
+            accepts that account, root is used.
+        seconds: Timeout for all servers to apply a change.
+    """
+
+    def __init__(self, kube: Kube, cluster: Cluster, seconds: float) -> None:
+        self._kube, self._cluster, self.seconds = kube, cluster, seconds
+        for account in (OPERATOR, ROOT):
+            secret = read_secret(kube, cluster, account)
+            self.login = Credentials(secret.user, secret.password, trust_for(kube, cluster))
+            if read_views(self.addresses(), self.login)[0]:
+                break
+
+    def addresses(self) -> dict[str, str]:
+        return server_addresses(self._kube.all("pods", f"{CLUSTER_LABEL}={self._cluster.name},component=mysqld"))
+
+    def read(self, user: str) -> dict[str, list[StoredAccount]]:
+        """Return the accounts with this user name on each server, by pod name."""
+        found = {}
+        for pod, address in self.addresses().items():
+            if not address:
+                raise Temporary(f"{pod} has no address yet")
+            with session(address, SERVER_PORT, self.login, what=pod) as connection:
+                found[pod] = _read(connection, user)
+        return found
+
+    def add_password(self, user: str, password: str) -> None:
+        """Make `password` the primary password of all of a user's hosts, and keep the current one as the secondary.
+
+        Hosts that already have it are skipped, because a second RETAIN would remove their old password.
+        """
+        self._set(user, password, " RETAIN CURRENT PASSWORD")
+        if user == self.login.user:
+            self.login = replace(self.login, password=password)
+        log("password-added", user=user)
+
+    def replace_password(self, user: str, password: str) -> None:
+        """Replace the password of all of a user's hosts, if the user exists."""
+        self._set(user, password, "")
+
+    def discard_old(self, user: str) -> None:
+        """Discard the secondary password of all of a user's hosts."""
+        with primary_session(self._kube, self._cluster.name, self.login) as connection:
+            accounts = [(user, each.host) for each in _read(connection, user) if each.old]
+            _alter(connection, "%s@%s DISCARD OLD PASSWORD", accounts)
+        self._wait(user, lambda account: not account.old)
+        log("password-discarded", user=user)
+
+    def verify_login(self, user: str, password: str) -> None:
+        """Log in to every server. Raise StepError if one rejects the password."""
+        for pod, address in self.addresses().items():
+            with session(address, SERVER_PORT, replace(self.login, user=user, password=password), what=pod):
+                pass
+
+    def _set(self, user: str, password: str, retain: str) -> None:
+        with primary_session(self._kube, self._cluster.name, self.login) as connection:
+            outdated = [each for each in _read(connection, user) if not matches(each.current, password)]
+            accounts = [(user, each.host, each.plugin, hash_like(each.current, password)) for each in outdated]
+            _alter(connection, f"%s@%s IDENTIFIED WITH %s AS %s{retain}", accounts)
+        self._wait(user, lambda account: matches(account.current, password))
+
+    def _wait(self, user: str, condition: Callable[[StoredAccount], bool]) -> None:
+        logged: list[str] = []
+        for _ in poll(self.seconds, interval=0.2):
+            pods = [pod for pod, accounts in self.read(user).items() if not all(map(condition, accounts))]
+            if not pods:
+                return
+            if pods != logged:
+                log("condition-unmet", goal=f"every server has applied the change of {user}", missing=", ".join(pods))
+                logged = pods
+        raise TimedOut(
+            f"{', '.join(pods)} did not apply the change of {user} within {self.seconds:.0f} s. The password in the "
+            "Secret still works. Run check-cluster, then run this runbook again. It resumes where it stopped."
+        )
+
+
+def _read(connection: Connection, user: str) -> list[StoredAccount]:
+    return [StoredAccount(user, *map(str, row)) for row in query(connection, _ACCOUNTS_SQL, [user])]
+
+
+def _alter(connection: Connection, clause: str, accounts: Sequence[Sequence[str]]) -> None:
+    """Change several accounts atomically. IF EXISTS keeps a server without one of them from stopping replication."""
+    import mysql.connector
+
+    if not accounts:
+        return
+    statement = "ALTER USER IF EXISTS " + ", ".join([clause] * len(accounts))
+    try:
+        query(connection, statement, [value for account in accounts for value in account])
+    except mysql.connector.Error as error:
+        if not refuses_statement(error):
+            raise
+        # Omit the server's message, because it can quote the statement.
+        raise StepError(
+            f"MySQL rejected ALTER USER for {accounts[0][0]} with error {error.errno}. The password in the Secret "
+            f"still works. Look up the error with `perror {error.errno}`, then run this runbook again."
+        ) from None

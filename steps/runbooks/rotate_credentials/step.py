@@ -1,0 +1,267 @@
+"""The `rotate-credentials` step."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+import click
+
+from steps.clients.kube.pods import name_of
+from steps.clients.mysql.password_hash import matches
+from steps.cluster import client
+from steps.cluster.changes.frame import DRY_RUN_REFUSED, numbered, wrapped
+from steps.cluster.client import Kube
+from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
+from steps.cluster.operator.accounts import ARCHIVER, account_for
+from steps.cluster.options import dry_run as dry_run_option
+from steps.cluster.options import workflow as workflow_option
+from steps.cluster.resource import Cluster
+from steps.cluster.spec.innodbcluster import new_password
+from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster, wait_until
+from steps.core.declare import option, parameter, step, target_options
+from steps.core.errors import Refused, StepError
+from steps.core.log import log
+from steps.core.parameters import Text
+from steps.core.polling import now, poll
+from steps.core.report.text import DRY_RUN
+from steps.runbooks.rotate_credentials import plan
+from steps.runbooks.rotate_credentials.plan import NAME, Action, Rotation
+from steps.runbooks.rotate_credentials.routers import restart_routers, router_problem
+from steps.runbooks.rotate_credentials.secret import OPERATOR, ROOT, ROUTER, publish, read_secret, store_pending
+from steps.runbooks.rotate_credentials.servers import Servers
+
+ACCOUNT_LIST = Text("a comma-separated list of accounts", "A-Za-z, ", 60, example="root,operator,router")
+
+OPERATOR_GRACE_SECONDS = 10.0
+"""Time for the operator to finish an operation for which it has read the old password.
+
+Its group monitor keeps the old password until the operator restarts, but uses it only for a shortcut from a secondary
+to the primary. If that fails, it tries each pod with the password from the Secret (`find_primary` in group_monitor.py).
+"""
+
+
+@dataclass(frozen=True)
+class RotateCredentialsOutputs:
+    summary: str = parameter("The result, the plan of a dry run, or the reasons for a refusal.", is_global=True)
+    next_command: str = parameter("The command that continues root's rotation, if one is needed.", is_global=True)
+
+
+@step(NAME)
+@target_options
+@workflow_option
+@option(
+    "--accounts",
+    required=True,
+    type=ACCOUNT_LIST,
+    help="Accounts whose passwords to change, separated by commas: root, operator, router.",
+)
+@option(
+    "--discard-old",
+    type=click.BOOL,
+    default=False,
+    help="Discard the old password instead of setting a new one. Use it after all applications have root's new one.",
+)
+@option(
+    "--allow-outage",
+    type=click.BOOL,
+    default=False,
+    help="Allow the restart of a cluster's only Router. Clients cannot connect through it until it has restarted.",
+)
+@option(
+    "--timeout-seconds",
+    type=click.IntRange(1, 7200),
+    default=300,
+    help="Timeout in seconds for the servers to apply a change, and for each Router to restart.",
+)
+@dry_run_option
+def rotate_credentials(
+    namespace: str,
+    cluster: str,
+    workflow: str,
+    accounts: str,
+    discard_old: bool,
+    allow_outage: bool,
+    timeout_seconds: int,
+    dry_run: bool,
+) -> RotateCredentialsOutputs:
+    """Change the passwords of root, the operator and the Routers. MySQL accepts both passwords during the change."""
+    selected = plan.parse_accounts(accounts)
+    kube = client.connect(namespace)
+    resource = kube.cluster(cluster)
+    servers = Servers(kube, resource, timeout_seconds)
+    if interrupted_run(resource, workflow, NAME):
+        log("run-resumed", why="an earlier attempt was interrupted")
+        goal, deadline = "all members are ONLINE", now() + timeout_seconds
+        wait_until(kube, cluster, servers.login, _members_missing, what=goal, deadline=deadline)
+    snapshot = read_settled_cluster(kube, cluster, servers.login)
+    reasons = [*lock_refusals(resource, workflow), *_cluster_refusals(snapshot)]
+    actions: list[tuple[Rotation, Action]] = []
+    for account in [] if reasons else selected:
+        rotation, differences = _survey(kube, snapshot, servers, account)
+        action = plan.choose_action(rotation, workflow, discard_old)
+        reasons += differences or plan.refusals(rotation, action, namespace)
+        if account == ROUTER and (rotation.has_old or action is not Action.DISCARD):
+            reasons += _router_refusals(snapshot, servers, action, allow_outage)
+        actions.append((rotation, action))
+    if reasons:
+        refusal = f"{DRY_RUN_REFUSED if dry_run else 'refused:'} {'; '.join(reasons)}"
+        raise Refused.because(reasons, RotateCredentialsOutputs(refusal, ""))
+    text = "\n".join(numbered(plan.describe(rotation, action, resource.router_count) for rotation, action in actions))
+    log("plan-made", plan=text, dry_run=dry_run)
+    if dry_run:
+        return RotateCredentialsOutputs(f"{DRY_RUN}\n{text}", "")
+    with hold_lock(kube, cluster, workflow, NAME) as held:
+        run = _Run(kube, resource, servers, held)
+        results = [run.rotate(rotation, action) for rotation, action in actions]
+    lines = [line for result in results for line in wrapped(result)]
+    return RotateCredentialsOutputs("\n".join([*lines, run.next_command]).strip(), run.next_command)
+
+
+def _members_missing(snapshot: ClusterSnapshot) -> str:
+    topology = snapshot.topology
+    return "" if topology.is_whole and not topology.unreachable else topology.summary()
+
+
+def _cluster_refusals(snapshot: ClusterSnapshot) -> list[str]:
+    name = snapshot.cluster.name
+    if missing := _members_missing(snapshot):
+        errors = "".join(f"; {pod}: {error}" for pod, error in snapshot.topology.unreachable.items())
+        return [
+            f"all members must be ONLINE with one primary, because a member that misses the change cannot rejoin "
+            f"({missing}{errors}); run check-cluster"
+        ]
+    if snapshot.cluster_set.clusters > 1:
+        return [
+            f"{name} is in a ClusterSet with other clusters, whose Secrets would not receive the replicated "
+            "passwords; change the passwords and the Secrets of all its clusters by hand"
+        ]
+    return snapshot.pending.reasons()
+
+
+def _router_refusals(snapshot: ClusterSnapshot, servers: Servers, action: Action, allow_outage: bool) -> list[str]:
+    if snapshot.cluster.router_count == 1 and not allow_outage:
+        return [
+            "clients cannot connect while the only Router restarts; add a Router with scale-cluster, or set "
+            "allow-outage=true"
+        ]
+    if action is not Action.GENERATE:
+        return []  # An unfinished rotation may be the reason why a Router does not work.
+    problems = {name_of(pod): router_problem(pod, servers.login) for pod in snapshot.routers}
+    return [f"Router {name} {problem}; run check-cluster" for name, problem in problems.items() if problem]
+
+
+def _survey(kube: Kube, snapshot: ClusterSnapshot, servers: Servers, account: str) -> tuple[Rotation, list[str]]:
+    """Return the facts about an account, and a refusal for each server whose hosts differ from the primary's."""
+    cluster = snapshot.cluster
+    secret = read_secret(kube, cluster, account)
+    stored = servers.read(secret.user)
+    assert snapshot.topology.primary is not None
+    primary = snapshot.topology.primary.pod
+    hosts = {pod: ", ".join(f"{each} ({each.plugin})" for each in found) or "none" for pod, found in stored.items()}
+    differences = [
+        f"the accounts named {secret.user} differ: {pod} has {own}, and {primary} has {hosts[primary]}; correct the "
+        "accounts, or run rebuild-member"
+        for pod, own in hosts.items()
+        if own != hosts[primary]
+    ]
+    sharing = [other.name for other in _sharing(kube, cluster)] if account == ROOT else []
+    return Rotation(cluster.name, secret, stored[primary], sharing), differences
+
+
+def _sharing(kube: Kube, cluster: Cluster) -> list[Cluster]:
+    others = (other for other in kube.clusters() if other.name != cluster.name and not other.is_being_deleted)
+    return [other for other in others if other.spec.get("secretName") == cluster.root_secret]
+
+
+@dataclass
+class _Run:
+    """Makes the changes under the cluster lock. Each method first checks what is still missing."""
+
+    kube: Kube
+    cluster: Cluster
+    servers: Servers
+    held: HeldLock
+    next_command: str = ""
+
+    def rotate(self, rotation: Rotation, action: Action) -> str:
+        """Carry out the plan for one account, and return its line of the summary."""
+        secret = rotation.secret
+        if action is Action.DISCARD:
+            if not rotation.has_old:
+                return f"{rotation.names}: there is no old password."
+            self._discard(rotation, secret.password)
+            return f"{rotation.names}: the old password is discarded on every server."
+        password = secret.pending or secret.password
+        if action is Action.GENERATE:
+            password = new_password()
+            store_pending(self.kube, secret, password)
+        elif action is Action.APPLY and secret.is_writable:
+            # The password stays the same. This only records the run, so that a retry does not start another rotation.
+            publish(self.kube, secret, password, self.held.lock.workflow)
+        self.servers.add_password(secret.user, password)
+        self.servers.verify_login(secret.user, password)
+        waiting = self._clusters_without(secret.user, password) if rotation.sharing else []
+        if waiting:
+            self.next_command = plan.command(waiting[0], self.kube.namespace, ROOT)
+        if waiting and password != secret.password:
+            return (
+                f"{rotation.names}: not finished. Secret {secret.name} keeps the old password until the new one "
+                f"also works on {', '.join(waiting)}. Next, run:"
+            )
+        if action in (Action.GENERATE, Action.RESUME):
+            publish(self.kube, read_secret(self.kube, self.cluster, secret.account), password, self.held.lock.workflow)
+            log("password-published", secret=secret.name)
+        result = f"{rotation.names}: the new password is in Secret {secret.name}."
+        if secret.account == ROOT:
+            return f"{result} {self._advice(rotation, waiting)}"
+        if action is not Action.FINISH or rotation.has_old:
+            self._discard(rotation, password)
+        if action is Action.FINISH and secret.rotated_by != self.held.lock.workflow:
+            result += " This run only finished an earlier rotation."
+        return f"{result} The old one is discarded."
+
+    def _advice(self, rotation: Rotation, waiting: Sequence[str]) -> str:
+        if waiting:
+            return f"It does not work on {', '.join(waiting)} yet. Next, run:"
+        self.next_command = plan.command(self.cluster.name, self.kube.namespace, ROOT, discard=True)
+        others = f" (also for {', '.join(rotation.sharing)})" if rotation.sharing else ""
+        return f"The old one still works. After all applications have the new one, run{others}:"
+
+    def _discard(self, rotation: Rotation, password: str) -> None:
+        """Move the cluster's own clients to the new password, discard the old one, and check that logins work."""
+        secret = rotation.secret
+        if secret.account == ROUTER:
+            if "routers" not in self.held.lock.previous_state:
+                self.held.save({"routers": [pod["metadata"]["uid"] for pod in self.kube.routers(self.cluster.name)]})
+            outdated = self.held.lock.previous_state["routers"]
+            restart_routers(self.kube, self.cluster, outdated, self.servers.login, self.servers.seconds)
+        elif secret.account == OPERATOR:
+            for _ in poll(OPERATOR_GRACE_SECONDS, interval=1):
+                pass
+        elif rotation.is_in_sync:
+            # The old password would still give access to the binary log, through the password derived from it.
+            archiver = account_for(replace(self.servers.login, password=password), self.cluster.uid)
+            self.servers.replace_password(ARCHIVER, archiver.password)
+        if read_secret(self.kube, self.cluster, secret.account).password != password:
+            raise StepError(
+                f"Secret {secret.name} was changed during the rotation, so the old password was kept. Run this "
+                "runbook again."
+            )
+        self.servers.discard_old(secret.user)
+        if secret.account != ROOT or rotation.is_in_sync:
+            self.servers.verify_login(secret.user, password)
+
+    def _clusters_without(self, user: str, password: str) -> list[str]:
+        """Return the clusters that share the root Secret and are not known to have the password on every server."""
+
+        def has_password(cluster: Cluster) -> bool:
+            try:
+                stored = Servers(self.kube, cluster, self.servers.seconds).read(user)
+            except StepError as error:
+                log("warning-given", message=f"Cannot read the accounts of {cluster.name}: {error}")
+                return False
+            complete = len(stored) >= cluster.server_count and all(stored.values())
+            return complete and all(matches(each.current, password) for found in stored.values() for each in found)
+
+        return [other.name for other in _sharing(self.kube, self.cluster) if not has_password(other)]

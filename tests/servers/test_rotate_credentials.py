@@ -1,0 +1,224 @@
+"""Tests of rotate-credentials on a real group. The cluster has its own accounts, so the group's root is not changed."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+from apiserver_help import ApiServer, object_of
+from book_help import make_book
+from group_cluster import make_pod, run
+from killing import Killed
+from login_loop import accepts, login_loop
+from mysql_group import ROOT, THREE, Server
+
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.password_hash import hash_like, matches
+from steps.cluster.client import Kube
+from steps.cluster.cluster_set import ClusterSet
+from steps.cluster.operator.accounts import ARCHIVER, account_for
+from steps.core.errors import Refused, TimedOut
+from steps.runbooks.archive_binlogs.account import create_account
+from steps.runbooks.rotate_credentials import servers, step
+from steps.runbooks.rotate_credentials.secret import ACCOUNTS, read_secret
+
+FIRST = "it's the först"
+SECRETS = {
+    "demo-secret": {"rootUser": "d'ba", "rootPassword": FIRST},
+    "demo-privsecrets": {"clusterAdminUsername": "mysqladmin-a1b2c3d4e5", "clusterAdminPassword": FIRST},
+    "demo-router": {"routerUsername": "mysqlrouter", "routerPassword": FIRST},
+}
+HOSTS = [("d'ba", "%"), ("d'ba", "10.0.0.1"), ("mysqladmin-a1b2c3d4e5", "%"), ("mysqlrouter", "%")]
+RUNS = (f"rotate-{number}" for number in itertools.count())
+
+
+def make_cluster(kube: Kube, name: str) -> None:
+    spec = {"secretName": "demo-secret", "instances": 3}
+    kube.create("innodbclusters", object_of("InnoDBCluster", name, "mysql.oracle.com/v2", spec=spec))
+
+
+def sync(group: list[Server]) -> None:
+    executed = run(group[0], "SELECT @@gtid_executed")[0][0]
+    for server in group[1:]:
+        run(server, f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{executed}')")
+
+
+@pytest.fixture
+def kube(group: list[Server], own_api: ApiServer, monkeypatch: pytest.MonkeyPatch) -> Iterator[Kube]:
+    monkeypatch.setattr(step, "OPERATOR_GRACE_SECONDS", 0.5)
+    with session(THREE[0], SERVER_PORT, ROOT) as connection:
+        for account in HOSTS:
+            query(connection, "CREATE USER %s@%s IDENTIFIED BY %s", [*account, FIRST])
+            query(connection, "GRANT ALL ON *.* TO %s@%s", account)
+    sync(group)
+    with own_api.connect() as client:
+        make_book(client)
+        make_cluster(client, "demo")
+        for name, values in SECRETS.items():
+            client.create("secrets", object_of("Secret", name, stringData=values))
+        for number, address in enumerate(THREE):
+            make_pod(client, f"demo-{number}", address, "mysqld", "mysql", f"node-{number}")
+        yield client
+    with session(THREE[0], SERVER_PORT, ROOT) as connection:
+        for account in HOSTS:
+            query(connection, "DROP USER IF EXISTS %s@%s", account)
+
+
+def rotate(accounts: str, workflow: str = "", **options: Any) -> Any:
+    values = {"discard_old": False, "allow_outage": False, "timeout_seconds": 60, "dry_run": False, **options}
+    return step.rotate_credentials.function(
+        namespace="tiphys", cluster="demo", workflow=workflow or next(RUNS), accounts=accounts, **values
+    )
+
+
+def login(kube: Kube, account: str) -> Credentials:
+    secret = read_secret(kube, kube.cluster("demo"), account)
+    return Credentials(secret.user, secret.password)
+
+
+def accepted_by(credentials: Credentials) -> int:
+    return sum(accepts(address, credentials) for address in THREE)
+
+
+def test_no_login_fails_and_no_password_is_shown(
+    kube: Kube, group: list[Server], capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    old = {account: login(kube, account) for account in ACCOUNTS}
+    archiver = account_for(old["root"], kube.cluster("demo").uid)
+    with session(THREE[0], SERVER_PORT, ROOT) as connection:
+        create_account(connection, archiver)
+    assert "keep the old password" in rotate("root", dry_run=True).summary and login(kube, "root") == old["root"]
+    sent: list[object] = []
+    monkeypatch.setattr(servers, "query", lambda *arguments: sent.append(arguments[1:]) or query(*arguments))
+    readers = [lambda: old["root"], lambda: login(kube, "root"), lambda: login(kube, "operator")]
+    with login_loop(THREE, readers) as logins, session(THREE[0], SERVER_PORT, old["operator"]) as logged_in:
+        first = rotate("root,operator,router")
+        assert query(logged_in, "SELECT COUNT(*) > 0 FROM mysql.user") == [(1,)]
+    assert logins.errors == [] and logins.succeeded
+    new = {account: login(kube, account) for account in ACCOUNTS}
+    assert {name: accepted_by(each) for name, each in old.items()} == {"root": 3, "operator": 0, "router": 0}
+    assert first.next_command.endswith("-p cluster=demo -p accounts=root -p discard-old=true")
+    with pytest.raises(Refused, match="still has an old password"):
+        rotate("root")
+
+    with login_loop(THREE, readers[1:]) as logins:
+        second = rotate("root", discard_old=True)
+    assert logins.errors == [] and [accepted_by(each) for each in new.values()] == [3, 3, 3]
+    assert accepted_by(old["root"]) == accepted_by(archiver) == 0
+    assert accepted_by(account_for(new["root"], kube.cluster("demo").uid)) == 3
+    other_host = "SELECT CAST(authentication_string AS CHAR) FROM mysql.user WHERE host = '10.0.0.1'"
+    assert matches(run(group[2], other_host)[0][0], new["root"].password)
+    shown = f"{capsys.readouterr()} {first} {second} {sent} {kube.cluster('demo')}"
+    assert ARCHIVER in shown and not [each for each in new.values() if each.password in shown]
+
+
+@pytest.mark.soak
+def test_run_resumes_after_a_kill_at_every_change(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
+    remaining = [0]
+
+    def kill_after(change: Callable[..., Any]) -> Callable[..., Any]:
+        def changed(*arguments: Any, **options: Any) -> Any:
+            result = change(*arguments, **options)
+            remaining[0] -= 1
+            if remaining[0] == 0:
+                raise Killed
+            return result
+
+        return changed
+
+    monkeypatch.setattr(Kube, "patch", kill_after(Kube.patch))
+    monkeypatch.setattr(servers, "_alter", kill_after(servers._alter))
+    for changes in itertools.count(1):
+        old, workflow = {account: login(kube, account) for account in ACCOUNTS}, next(RUNS)
+        remaining[0] = changes
+        try:
+            rotate("root,operator,router", workflow)
+            break
+        except Killed:
+            assert [accepted_by(login(kube, account)) for account in ACCOUNTS] == [3, 3, 3]
+        rotate("root,operator,router", workflow)
+        assert {name: accepted_by(each) for name, each in old.items()} == {"root": 3, "operator": 0, "router": 0}
+        assert login(kube, "root") != old["root"]
+        rotate("root", discard_old=True)
+    assert changes > 12
+
+
+def test_secret_keeps_the_old_password_while_a_member_lags(kube: Kube, group: list[Server]) -> None:
+    old = login(kube, "root")
+    with session(THREE[2], SERVER_PORT, ROOT) as blocker:
+        query(blocker, "FLUSH TABLES WITH READ LOCK")
+        with pytest.raises(TimedOut, match="demo-2 did not apply"):
+            rotate("root", timeout_seconds=1)
+    pending = read_secret(kube, kube.cluster("demo"), "root").pending
+    assert login(kube, "root") == old
+    with pytest.raises(Refused, match="does not have the newest password"):
+        rotate("root", discard_old=True)
+    rotate("root")
+    assert login(kube, "root").password == pending and accepted_by(old) == 3
+
+
+def test_managed_secret_is_applied_but_never_written(kube: Kube) -> None:
+    old = login(kube, "root")
+    kube.annotate("secrets", "demo-secret", {"meta.helm.sh/release-name": "db"})
+    with pytest.raises(Refused, match=r"Helm \(release db\) manages Secret demo-secret"):
+        rotate("operator,root")
+    assert login(kube, "operator").password == FIRST
+    edited = kube.patch("secrets", "demo-secret", {"data": {"rootPassword": "c2Vjb25k"}})
+    rotate("root")
+    assert accepted_by(Credentials(old.user, "second")) == accepted_by(old) == 3
+    assert kube.get("secrets", "demo-secret") == edited
+
+
+def test_shared_secret_changes_only_after_every_cluster_has_the_password(kube: Kube) -> None:
+    old = login(kube, "root")
+    make_cluster(kube, "other")
+    kube.create("secrets", object_of("Secret", "other-privsecrets", stringData=SECRETS["demo-privsecrets"]))
+    assert "-p cluster=other" in rotate("root").next_command and login(kube, "root") == old
+    # The same servers stand in for the other cluster after its own run.
+    for number, address in enumerate(THREE):
+        make_pod(kube, f"other-{number}", address, "mysqld", "mysql", f"node-{number}")
+        kube.label("pods", f"other-{number}", {"mysql.oracle.com/cluster": "other"})
+    assert "also for other" in " ".join(rotate("root").summary.split())
+    assert login(kube, "root") != old and accepted_by(old) == accepted_by(login(kube, "root")) == 3
+
+
+def test_unsafe_clusters_are_refused(kube: Kube, group: list[Server], monkeypatch: pytest.MonkeyPatch) -> None:
+    before = kube.all("secrets")
+    kube.patch_cluster("demo", {"spec": {"instances": 4}})
+    with pytest.raises(Refused, match="all members must be ONLINE"):
+        rotate("root")
+    kube.patch_cluster("demo", {"spec": {"instances": 3, "router": {"instances": 1}}})
+    with pytest.raises(Refused, match="allow-outage=true"):
+        rotate("router")
+    with session(THREE[0], SERVER_PORT, ROOT) as connection:
+        query(connection, "SET sql_log_bin = 0")
+        query(connection, "DROP USER %s@%s", HOSTS[1])
+    with pytest.raises(Refused, match="the accounts named d'ba differ"):
+        rotate("root")
+    monkeypatch.setattr("steps.cluster.waiting.cluster_set_of", lambda *_: ClusterSet("primary", "demo", 2))
+    with pytest.raises(Refused, match="ClusterSet with other clusters"):
+        rotate("operator")
+    assert kube.all("secrets") == before
+
+
+@pytest.mark.parametrize("storage", ["CRYPT5", "PBKDF2_SHA512"])
+def test_hashes_agree_with_the_server(group: list[Server], storage: str) -> None:
+    if storage != "CRYPT5" and not run(group[0], "SHOW VARIABLES LIKE 'caching_sha2_password_storage_format'"):
+        storage = "CRYPT5"  # Older servers have only this format.
+    with session(THREE[0], SERVER_PORT, ROOT) as connection:
+        try:
+            if storage != "CRYPT5":
+                query(connection, f"SET GLOBAL caching_sha2_password_storage_format = '{storage}'")
+            query(connection, "CREATE USER hashed IDENTIFIED BY %s", [FIRST * 5])
+        finally:
+            if storage != "CRYPT5":
+                query(connection, "SET GLOBAL caching_sha2_password_storage_format = DEFAULT")
+        stored = query(connection, "SELECT CAST(authentication_string AS CHAR) FROM mysql.user WHERE user = 'hashed'")
+        assert matches(stored[0][0], FIRST * 5) and not matches(stored[0][0], FIRST)
+        query(
+            connection, "ALTER USER hashed IDENTIFIED WITH caching_sha2_password AS %s", [hash_like(stored[0][0], "x")]
+        )
+        assert accepts(THREE[0], Credentials("hashed", "x"))
+        query(connection, "DROP USER hashed")
