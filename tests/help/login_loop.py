@@ -33,7 +33,7 @@ def accepts(address: str, credentials: Credentials) -> bool:
 def login_loop(
     addresses: Sequence[str], logins: Sequence[Callable[[], Credentials]], port: int = SERVER_PORT
 ) -> Iterator[Logins]:
-    """Log in to each address with each account in turn, and read the credentials anew for every login."""
+    """Log in to each address with each account in turn, and read the credentials again for every login."""
     result, stop = Logins(), threading.Event()
 
     def repeat() -> None:

@@ -77,3 +77,7 @@ def test_accounts_are_accepted_as_people_type_them() -> None:
 )
 def test_owner_of_a_secret_is_detected(metadata: dict[str, Any], owner: str) -> None:
     assert owner_of({"metadata": {"name": "s", "namespace": "n", **metadata}}) == owner
+
+
+def test_native_hash_has_the_known_value() -> None:
+    assert hash_like(NATIVE, "password") == "*2470C0C06DEE42FD1618BB99005ADCA2EC9D1E19"

@@ -1,7 +1,7 @@
 """Computes and checks the password hashes that MySQL stores in `mysql.user`.
 
-A statement that sets a hash does not contain the password. A check against a stored hash needs no login, and can tell
-an account's primary password from its secondary one.
+A statement that sets a hash does not contain the password. A check against a stored hash needs no login, and
+distinguishes an account's primary password from its secondary one.
 """
 
 from __future__ import annotations

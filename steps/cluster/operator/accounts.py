@@ -12,9 +12,10 @@ from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, quoted, session
-from steps.cluster.client import Kube
+from steps.cluster.client import CLUSTER_LABEL, Kube
 from steps.cluster.cluster_set import query_metadata, read_cluster_set
 from steps.cluster.operator.names import METADATA, admin_secret, backup_secret, router_secret
 from steps.core.errors import StepError
@@ -87,6 +88,11 @@ def names_in_secrets(kube: Kube, cluster: str) -> tuple[str, ...]:
         return admin["clusterAdminUsername"], router["routerUsername"]
     except (NotFound, KeyError):
         return ()
+
+
+def pods_with_accounts(kube: Kube, cluster: str) -> list[Object]:
+    """Return the pods to which a cluster's accounts replicate, which are its members and its read replicas."""
+    return kube.all("pods", f"{CLUSTER_LABEL}={cluster},component=mysqld")
 
 
 def names_on_server(connection: Connection) -> tuple[str, ...]:

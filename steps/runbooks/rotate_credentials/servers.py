@@ -7,7 +7,8 @@ from dataclasses import replace
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, refuses_statement, session
 from steps.clients.mysql.password_hash import hash_like, matches
-from steps.cluster.client import CLUSTER_LABEL, Kube
+from steps.cluster.client import Kube
+from steps.cluster.operator.accounts import pods_with_accounts
 from steps.cluster.primary import primary_session
 from steps.cluster.resource import Cluster
 from steps.cluster.tls import trust_for
@@ -43,7 +44,7 @@ class Servers:
                 break
 
     def addresses(self) -> dict[str, str]:
-        return server_addresses(self._kube.all("pods", f"{CLUSTER_LABEL}={self._cluster.name},component=mysqld"))
+        return server_addresses(pods_with_accounts(self._kube, self._cluster.name))
 
     def read(self, user: str) -> dict[str, list[StoredAccount]]:
         """Return the accounts with this user name on each server, by pod name."""
