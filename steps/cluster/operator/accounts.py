@@ -6,20 +6,26 @@ the source's operator and Routers.
 
 from __future__ import annotations
 
+import hmac
 import re
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, quoted, session
-from steps.cluster.client import Kube
+from steps.cluster.client import CLUSTER_LABEL, Kube
 from steps.cluster.cluster_set import query_metadata, read_cluster_set
 from steps.cluster.operator.names import METADATA, admin_secret, backup_secret, router_secret
 from steps.core.errors import StepError
 from steps.core.log import log
 
 ARCHIVER = "tiphys_binlogs"
+ADMIN_KEYS = ("clusterAdminUsername", "clusterAdminPassword")
+ROUTER_KEYS = ("routerUsername", "routerPassword")
+"""The keys of the user name and the password in the operator's Secrets."""
+
 FIXED_NAMES = (
     "mysql.infoschema",
     "mysql.session",
@@ -68,6 +74,13 @@ def is_internal(user: str, operator_accounts: Collection[str] = ()) -> bool:
     return user in operator_accounts if operator_accounts else bool(_OPERATOR_NAME.fullmatch(user))
 
 
+def account_for(administrator: Credentials, cluster_uid: str) -> Credentials:
+    """Return the archiver's credentials. The password is derived from the administrator's, so it needs no Secret."""
+    digest = hmac.digest(administrator.password.encode(), f"{ARCHIVER} {cluster_uid}".encode(), "sha256")
+    # The prefix "Aa1-" supplies the character classes that `validate_password` requires.
+    return Credentials(ARCHIVER, f"Aa1-{digest.hex()}", administrator.trust)
+
+
 def names_in_secrets(kube: Kube, cluster: str) -> tuple[str, ...]:
     """Return the names of a cluster's operator and Router accounts, or an empty tuple if a Secret is missing."""
     try:
@@ -75,6 +88,11 @@ def names_in_secrets(kube: Kube, cluster: str) -> tuple[str, ...]:
         return admin["clusterAdminUsername"], router["routerUsername"]
     except (NotFound, KeyError):
         return ()
+
+
+def pods_with_accounts(kube: Kube, cluster: str) -> list[Object]:
+    """Return the pods to which a cluster's accounts replicate, which are its members and its read replicas."""
+    return kube.all("pods", f"{CLUSTER_LABEL}={cluster},component=mysqld")
 
 
 def names_on_server(connection: Connection) -> tuple[str, ...]:
