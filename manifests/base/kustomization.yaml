@@ -12,6 +12,7 @@ resources:
   - namespace.yaml
   - notify-state.yaml
   - probe.yaml
+  - roles-rotate-credentials.yaml
   - roles.yaml
   - service-accounts.yaml
   - settings.yaml
@@ -45,6 +46,7 @@ resources:
   - workflows/recover-table.yaml
   - workflows/restore.yaml
   - workflows/rolling-restart.yaml
+  - workflows/rotate-credentials.yaml
   - workflows/scale-cluster.yaml
   - workflows/schedule-binlogs-once.yaml
   - workflows/schedule-binlogs.yaml

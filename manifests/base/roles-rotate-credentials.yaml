@@ -29,6 +29,11 @@ rules:
   - apiGroups: [""]
     resources: ["pods/eviction"]
     verbs: ["create"]
+  # A cluster can be declared as protected here.
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["tiphys-clusters"]
+    verbs: ["get"]
   # The journal of cluster locks.
   - apiGroups: [""]
     resources: ["configmaps"]

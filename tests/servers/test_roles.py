@@ -17,7 +17,7 @@ from steps.backups.scratch.cluster import create_or_resume
 from steps.clients.kube.api import CLUSTER_WIDE
 from steps.cluster.client import RESOURCES, Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
-from steps.core.runbook import runbook_modules
+from steps.core.runbook import declarations, runbook_modules
 from steps.runbooks.reap.step import reap
 
 STEPS = Path(__file__).parents[2] / "steps"
@@ -130,6 +130,16 @@ ACCOUNTS_BY_MODULE = {
     for module in runbook_modules()
     for file in Path(module.__file__).parent.rglob("*.py")
 } | ACCOUNTS_BY_MODULE
+
+USED_BY_EVERY_CHANGE = [
+    *(f"cluster/{name}.py" for name in ("credentials", "tls", "topology", "waiting")),
+    *(f"cluster/locks/{name}.py" for name in ("cluster_lock", "hold", "journal")),
+    *(f"cluster/policy/{name}.py" for name in ("declared", "protection")),
+    "runs/rollback/step.py",
+]
+"""The modules that run under the account of every runbook that changes a cluster."""
+for shared in USED_BY_EVERY_CHANGE:
+    ACCOUNTS_BY_MODULE[shared] += sorted({each.account for each in declarations().values() if each.changes})
 
 VARIABLES = {
     ("backups/catalog/foreign_dumps", "PLURAL"): ["mysqlbackups"],

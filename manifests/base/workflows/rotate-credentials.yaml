@@ -1,0 +1,575 @@
+# Rendered by `tiphys render` from workflows/rotate_credentials.py; change that file, not this one.
+apiVersion: argoproj.io/v1alpha1
+kind: WorkflowTemplate
+metadata:
+  name: rotate-credentials
+  annotations:
+    tiphys.dev/about: |
+      Changes the passwords of root, the operator and the Routers in MySQL and in their Secrets. MySQL accepts the old and the
+      new password during the change. Rotating `router` restarts the Routers one at a time, which closes their connections.
+
+      Root's old password works until a second run with `discard-old`. If another tool manages the root Secret, change the
+      password there first, and this runbook applies it to MySQL. All members must be ONLINE. `dry-run` only shows the plan.
+    workflows.argoproj.io/description: Changes the passwords of root, the operator and the Routers.
+    workflows.argoproj.io/title: Rotate credentials
+  labels:
+    app.kubernetes.io/part-of: tiphys
+spec:
+  activeDeadlineSeconds: 315360000
+  arguments:
+    parameters:
+      - name: cluster
+        description: Name of the InnoDBCluster.
+      - name: accounts
+        description: 'Accounts whose passwords to change, separated by commas: root, operator, router.'
+      - name: discard-old
+        description: Discard the old password instead of setting a new one. Use it after all applications have root's new one.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+      - name: allow-outage
+        description: Allow the restart of a cluster's only Router. Clients cannot connect through it until it has restarted.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+      - name: timeout-seconds
+        description: Timeout in seconds for the servers to apply a change, and for each Router to restart.
+        value: "300"
+      - name: dry-run
+        description: Show the plan without changing anything. Fails if the real run would be refused.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+  artifactGC:
+    strategy: Never
+  entrypoint: rotate-credentials-gate
+  metrics:
+    prometheus:
+      - name: tiphys_runs_total
+        counter:
+          value: "1"
+        help: Runs that came to an end.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: rotate-credentials
+          - key: phase
+            value: '{{status}}'
+      - name: tiphys_run_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the last run with this phase, as a Unix timestamp.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: rotate-credentials
+          - key: phase
+            value: '{{status}}'
+  onExit: afterwards
+  podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+  securityContext:
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  serviceAccountName: tiphys-credentials
+  synchronization:
+    mutexes:
+      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+  templates:
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: rotate-credentials
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--accounts={{inputs.parameters.accounts}}"
+          - "--discard-old={{inputs.parameters.discard-old}}"
+          - "--allow-outage={{inputs.parameters.allow-outage}}"
+          - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
+          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - rotate-credentials
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: accounts
+          - name: discard-old
+          - name: allow-outage
+          - name: timeout-seconds
+          - name: dry-run
+          - name: can-ask
+            value: "false"
+      outputs:
+        parameters:
+          - name: summary
+            description: The result, the plan of a dry run, or the reasons for a refusal.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+          - name: next-command
+            description: The command that continues root's rotation, if one is needed.
+            globalName: next-command
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/next-command
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-undo
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - drill-undo
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: keep-ledger
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "5m"
+    - name: afterwards
+      steps:
+        - - name: drill-undo
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: keep-ledger
+                  value: "true"
+            continueOn:
+              error: true
+              failed: true
+            template: drill-undo
+            when: '{{workflow.status}} != Succeeded'
+        - - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+            when: '{{workflow.status}} != Succeeded'
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--approve={{inputs.parameters.approve}}"
+        command:
+          - step
+          - drill-approval
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      timeout: "1m"
+    - name: approval-form
+      inputs:
+        parameters:
+          - name: approve
+            default: "NO"
+            description: Run rotate-credentials on this protected cluster, with the parameters of this run?
+            enum:
+              - "YES"
+              - "NO"
+      outputs:
+        parameters:
+          - name: approve
+            valueFrom:
+              default: "NO"
+              supplied: {}
+      suspend:
+        duration: "2h"
+    - name: approval
+      outputs:
+        parameters:
+          - name: approved-at
+            description: Time of the approval, if the run needed one.
+            globalName: approved-at
+            valueFrom:
+              parameter: '{{steps.form.finishedAt}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: form
+            template: approval-form
+          - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+        - - name: answer
+            arguments:
+              parameters:
+                - name: approve
+                  value: '{{steps.form.outputs.parameters.approve}}'
+            template: drill-approval
+    - name: rotate-credentials-gate
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: rotate-credentials-gate-wait-for-repairs-lock
+        - - name: rotate-credentials
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: accounts
+                  value: '{{workflow.parameters.accounts}}'
+                - name: discard-old
+                  value: '{{workflow.parameters.discard-old}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: can-ask
+                  value: "true"
+            template: rotate-credentials-gate-rotate-credentials-slot
+        - - name: approval
+            template: rotate-credentials-gate-approved
+            when: '{{steps.rotate-credentials.outputs.parameters.asks-approval}} == true'
+    - name: rotate-credentials-gate-approved
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: request
+            template: approval
+        - - name: approved
+            template: rotate-credentials-gate
+    - name: rotate-credentials-gate-rotate-credentials-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: accounts
+          - name: discard-old
+          - name: allow-outage
+          - name: timeout-seconds
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.rotate-credentials.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: rotate-credentials
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: accounts
+                  value: '{{inputs.parameters.accounts}}'
+                - name: discard-old
+                  value: '{{inputs.parameters.discard-old}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: rotate-credentials
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: rotate-credentials-gate-rotate-credentials-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: accounts
+          - name: discard-old
+          - name: allow-outage
+          - name: timeout-seconds
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.rotate-credentials.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: rotate-credentials
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: accounts
+                  value: '{{inputs.parameters.accounts}}'
+                - name: discard-old
+                  value: '{{inputs.parameters.discard-old}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: rotate-credentials-gate-rotate-credentials-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+    - name: rotate-credentials-gate-wait-for-repairs-lock
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: tiphys-notify
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - notify
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_WORKFLOW_STATUS
+            value: '{{workflow.status}}'
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      serviceAccountName: tiphys-notify
+      timeout: "120s"
+  volumes:
+    - name: tiphys-scratch
+      emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: 'Rotate credentials: {{workflow.parameters.cluster}}'
