@@ -248,6 +248,19 @@ async def test_restarted_controllers_resume_without_replacing_pods(platform: Clu
     assert uids < {item["metadata"]["uid"] for item in (await pods_by_name(kube)).values()}
 
 
+async def test_recreated_statefulset_adopts_orphaned_pods(kube: Kube) -> None:
+    manifest = workload("StatefulSet", 2, FOREVER, serviceName="db")
+    await kube.create("statefulsets", manifest)
+    await settled(kube, "statefulsets", 2)
+    uids = {item["metadata"]["uid"] for item in (await pods_by_name(kube)).values()}
+    await kube.delete("statefulsets", "db", "tiphys", propagation="Orphan")
+    await gone(kube, "statefulsets", "db")
+    await kube.create("statefulsets", manifest)
+    owner = (await settled(kube, "statefulsets", 2))["metadata"]["uid"]
+    pods = [item["metadata"] for item in (await pods_by_name(kube)).values()]
+    assert {(meta["uid"], meta["ownerReferences"][0]["uid"]) for meta in pods} == {(uid, owner) for uid in uids}
+
+
 async def test_service_routes_only_to_ready_pods(platform: Cluster, kube: Kube) -> None:
     service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "db", "namespace": "tiphys"}}
     spec = {"selector": {"app": "db"}, "ports": [{"name": "echo", "port": 80, "targetPort": "echo"}]}

@@ -143,11 +143,11 @@ class KubeApi:
         response = self._call("POST", self.path("selfsubjectaccessreviews"), action, body=review)
         return bool((response.get("status") or {}).get("allowed"))
 
-    def create(self, resource: str, obj: Object) -> Object:
+    def create(self, resource: str, obj: Object, *, dry_run: bool = False) -> Object:
         """Create an object in this client's namespace and return it. Raise `Conflict` if the name is taken."""
         name = obj["metadata"].get("name") or obj["metadata"].get("generateName")
         action = f"create {resource}/{name} in namespace {self.namespace}"
-        return self._call("POST", self.path(resource), action, body=obj)
+        return self._call("POST", self.path(resource), action, query={"dryRun": "All"} if dry_run else None, body=obj)
 
     def patch(
         self,
@@ -157,12 +157,14 @@ class KubeApi:
         *,
         subresource: str | None = None,
         resource_version: str | None = None,
+        dry_run: bool = False,
     ) -> Object:
         """Apply a JSON merge patch and return the updated object. None removes a key, and a list replaces the old list.
 
         Args:
             subresource: Subresource to patch, such as ``status``.
             resource_version: If set, raise `Conflict` unless the object still has this resourceVersion.
+            dry_run: Have the API server validate and admit the change without storing it.
         """
         body = dict(patch)
         if resource_version:
@@ -171,6 +173,7 @@ class KubeApi:
             "PATCH",
             self.path(resource, name, subresource),
             f"patch {resource}/{name} in namespace {self.namespace}",
+            query={"dryRun": "All"} if dry_run else None,
             body=body,
             content_type="application/merge-patch+json",
         )
@@ -183,18 +186,33 @@ class KubeApi:
         """Set annotations and return the updated object. A value of None removes the annotation."""
         return self.patch(resource, name, {"metadata": {"annotations": dict(annotations)}})
 
-    def delete(self, resource: str, name: str, *, grace_seconds: int | None = None, uid: str | None = None) -> None:
+    def delete(
+        self,
+        resource: str,
+        name: str,
+        *,
+        grace_seconds: int | None = None,
+        uid: str | None = None,
+        orphan: bool = False,
+        resource_version: str | None = None,
+    ) -> None:
         """Delete an object without waiting for it to disappear.
 
         Args:
             grace_seconds: Grace period, as in ``kubectl delete --grace-period``. None uses the object's default.
             uid: If set, raise `Conflict` instead of deleting an object that has the same name but a different UID.
+            orphan: Keep the object's dependents, as in ``kubectl delete --cascade=orphan``.
+            resource_version: If set, raise `Conflict` unless the object still has this resourceVersion.
         """
         options: Object = {"apiVersion": "v1", "kind": "DeleteOptions"}
         if grace_seconds is not None:
             options["gracePeriodSeconds"] = grace_seconds
         if uid:
             options["preconditions"] = {"uid": uid}
+        if resource_version:
+            options.setdefault("preconditions", {})["resourceVersion"] = resource_version
+        if orphan:
+            options["propagationPolicy"] = "Orphan"
         action = f"delete {resource}/{name} in namespace {self.namespace}"
         self._call("DELETE", self.path(resource, name), action, body=options)
 

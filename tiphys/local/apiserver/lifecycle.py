@@ -10,6 +10,7 @@ from typing import Any
 from tiphys.local.api.registry import Kind, by_plural
 from tiphys.local.api.timestamps import format_time
 from tiphys.local.apiserver import defaults, validation
+from tiphys.local.apiserver.claim_resize import check_resize
 from tiphys.local.apiserver.errors import already_exists, bad, bad_request, conflict, forbidden, invalid, not_found
 from tiphys.local.apiserver.metadata import carry_over, metadata_errors, name_from, stamp_new
 from tiphys.local.apiserver.store import Record, Store
@@ -122,6 +123,8 @@ class Lifecycle:
             causes = causes or validation.update_errors(kind, record.obj, new)
             if causes:
                 raise invalid(kind, name, causes)
+            if kind.plural == "persistentvolumeclaims":
+                check_resize(self.store, kind, record.obj, new)
         if kind.generation and _content(kind, new) != _content(kind, record.obj):
             meta["generation"] = int(meta.get("generation") or 0) + 1
         if can_be_removed(kind, meta):

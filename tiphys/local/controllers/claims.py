@@ -7,8 +7,9 @@ import logging
 import shutil
 from typing import Any
 
+from steps.cluster.health.storage import quantity
 from tiphys.local.api.errors import NotFound
-from tiphys.local.api.objects import is_deleted, is_finished
+from tiphys.local.api.objects import is_deleted, is_finished, with_condition
 from tiphys.local.controllers.caches import Caches, ResourceController
 from tiphys.local.process.settings import Settings
 
@@ -24,11 +25,16 @@ def claims_of(pod: dict[str, Any]) -> list[str]:
 
 
 class ClaimController(ResourceController):
-    """Provisions the directory ``<home>/volumes/<namespace>/<claim>`` for each claim."""
+    """Provisions the directory ``<home>/volumes/<namespace>/<claim>`` for each claim.
+
+    Expanding a claim changes only its status. The storage class's parameter ``expansion`` selects when that happens:
+    at once (the default), after the claim's pod was restarted (``offline``), or ``never``.
+    """
 
     def __init__(self, caches: Caches, settings: Settings):
         super().__init__(caches, "persistentvolumeclaims")
         self._settings = settings
+        self._mounted_at_expansion: dict[str, set[str]] = {}
         caches["pods"].on_change(self._pod_changed)
 
     def _pod_changed(self, change: str, pod: dict[str, Any]) -> None:
@@ -43,17 +49,40 @@ class ClaimController(ResourceController):
         finalizers = claim["metadata"].get("finalizers") or []
         try:
             if is_deleted(claim):
-                if PROTECTION in finalizers and not self._is_mounted(key):
+                if PROTECTION in finalizers and not self._users(key):
                     await self._remove(claim, finalizers)
             elif (claim.get("status") or {}).get("phase") != "Bound":
                 await self._bind(claim, finalizers)
+            else:
+                await self._expand(key, claim)
         except NotFound:
             return
 
-    def _is_mounted(self, key: tuple[str, str]) -> bool:
+    def _users(self, key: tuple[str, str]) -> set[str]:
+        """Return the UIDs of the pods that use a claim."""
         # As in Kubernetes, a finished pod does not keep a claim in use, even if it still has a symlink to the volume.
         pods = self._caches.within("pods", key[0])
-        return any(key[1] in claims_of(pod) and not is_finished(pod) for pod in pods)
+        return {pod["metadata"]["uid"] for pod in pods if key[1] in claims_of(pod) and not is_finished(pod)}
+
+    async def _expand(self, key: tuple[str, str], claim: dict[str, Any]) -> None:
+        requested, status = claim["spec"]["resources"]["requests"]["storage"], claim["status"]
+        if quantity(str(requested)) <= quantity(str((status.get("capacity") or {}).get("storage"))):
+            return
+        mode = None
+        if class_name := claim["spec"].get("storageClassName"):
+            storage_class = await self._caches.kube.get("storageclasses", class_name)
+            mode = (storage_class.get("parameters") or {}).get("expansion")
+        if mode == "never":
+            return
+        uid, users = claim["metadata"]["uid"], self._users(key)
+        if mode == "offline" and users & self._mounted_at_expansion.setdefault(uid, users):
+            conditions = with_condition(status.get("conditions") or [], "FileSystemResizePending", True, "")
+            change: dict[str, Any] = {"conditions": conditions}
+        else:
+            change = {"capacity": {"storage": requested}, "conditions": None}
+        await self._caches.kube.patch("persistentvolumeclaims", key[1], {"status": change}, key[0], "status")
+        if "capacity" in change:
+            self._mounted_at_expansion.pop(uid, None)
 
     async def _bind(self, claim: dict[str, Any], finalizers: list[str]) -> None:
         meta, spec = claim["metadata"], claim["spec"]

@@ -9,17 +9,21 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
 from steps.clients.kube.api import Object
-from tiphys.local.api.errors import AlreadyExists, ApiError
+from tiphys.local.api.errors import AlreadyExists, ApiError, NotFound
+from tiphys.local.api.label_selectors import selects
 from tiphys.local.api.objects import (
+    controller_of,
     is_deleted,
     is_finished,
     is_ready,
     labels,
     owned_by,
+    owner_reference,
     pod_from_template,
     template_hash,
 )
@@ -206,6 +210,11 @@ class StatefulSetController(ResourceController):
         caches.enqueue_controllers("pods", "StatefulSet", self._queue)
         # Watch claims too, so that a deleted claim is recreated if a pending pod needs it.
         caches["persistentvolumeclaims"].on_change(self._claim_changed)
+        caches["pods"].on_change(self._pod_changed)
+
+    def _pod_changed(self, _change: str, pod: dict[str, Any]) -> None:
+        if controller_of(pod) is None:
+            self._queue.add((pod["metadata"]["namespace"], pod["metadata"]["name"].rpartition("-")[0]))
 
     def _claim_changed(self, change: str, claim: dict[str, Any]) -> None:
         if change == "DELETED":
@@ -216,11 +225,40 @@ class StatefulSetController(ResourceController):
         owner = self._caches.find("statefulsets", *key)
         if owner is None:
             return
+        if await self._adopt(owner):
+            return  # The changed pods cause another reconcile.
         pods = [pod for pod in self._caches.within("pods", key[0]) if owned_by(pod, owner)]
         claims = {claim["metadata"]["name"]: claim for claim in self._caches.within("persistentvolumeclaims", key[0])}
         deleted = [name for name, claim in claims.items() if is_deleted(claim)]
         await self._apply_plan(owner, plan(owner, pods, set(claims), deleted))
         await self._caches.write_status("statefulsets", owner, status(owner, pods))
+
+    async def _adopt(self, owner: Object) -> bool:
+        """Become the controller of the matching pods that have none. Return whether there were any."""
+        kube = self._caches.kube
+        name, namespace = owner["metadata"]["name"], owner["metadata"]["namespace"]
+        orphans = [
+            pod
+            for pod in self._caches.within("pods", namespace)
+            if controller_of(pod) is None
+            and not is_deleted(pod)
+            and ordinal_of(name, pod) is not None
+            and selects(owner["spec"]["selector"], labels(pod))
+        ]
+        if not orphans:
+            return False
+        with suppress(NotFound):
+            # The cache may be stale. Pods that a deleted StatefulSet adopts would be garbage collected.
+            current = await kube.get("statefulsets", name, namespace)
+            if is_deleted(current) or current["metadata"]["uid"] != owner["metadata"]["uid"]:
+                return True
+            for pod in orphans:
+                meta = pod["metadata"]
+                owners = [*(meta.get("ownerReferences") or []), owner_reference(current)]
+                await kube.patch(
+                    "pods", meta["name"], {"metadata": {"uid": meta["uid"], "ownerReferences": owners}}, namespace
+                )
+        return True
 
     async def _apply_plan(self, owner: dict[str, Any], changes: Plan) -> None:
         kube = self._caches.kube

@@ -25,7 +25,11 @@ async def _create(kube: Kube, resource: str, manifest: Object) -> Object:
 
 
 async def ensure_objects(kube: Kube, spec: ClusterSpec, pre_stop_seconds: int) -> None:
-    """Create the cluster's missing Kubernetes objects. The StatefulSet is created last."""
+    """Create the cluster's missing Kubernetes objects. The StatefulSet is created last.
+
+    As with Oracle's operator, only a new cluster gets a StatefulSet, and later edits of ``podSpec`` and
+    ``datadirVolumeClaimTemplate`` have no effect on it.
+    """
     for manifest in objects.account_secrets(spec):
         await _create(kube, "secrets", manifest)
     await _create(kube, "configmaps", objects.initconf(spec))
@@ -34,7 +38,13 @@ async def ensure_objects(kube: Kube, spec: ClusterSpec, pre_stop_seconds: int) -
     for manifest in objects.services(spec):
         await _create(kube, "services", manifest)
     await _create(kube, "poddisruptionbudgets", objects.disruption_budget(spec))
-    servers = await _create(kube, "statefulsets", stateful_set(spec, pre_stop_seconds))
+    try:
+        servers = await kube.get("statefulsets", spec.name, spec.namespace)
+    except NotFound:
+        cluster = await kube.get("innodbclusters", spec.name, spec.namespace)
+        if (cluster.get("status") or {}).get("createTime"):
+            return
+        servers = await _create(kube, "statefulsets", stateful_set(spec, pre_stop_seconds))
     await _scale(kube, "statefulsets", servers, spec.instances)
 
 
