@@ -15,9 +15,15 @@ class NotFound(BadParameters):
 class Invalid(BadParameters):
     """The API server rejected the object because a field is missing or invalid."""
 
+    reason = ""
+    """The API server's own message."""
+
 
 class Forbidden(StepError):
     """The step's service account is not authorized for the request. Retrying does not help."""
+
+    reason = ""
+    """The API server's own message. Admission checks, such as quotas, also respond with 403."""
 
 
 class Conflict(Temporary):
@@ -66,10 +72,12 @@ def error_for_status(status: int, body: bytes | str | None, action: str) -> Step
                 "the pod's service account."
             )
         case 403:
-            return Forbidden(
+            forbidden = Forbidden(
                 f"Not allowed (403) to {action}: {message}. The run's service account lacks this permission. Apply "
                 "the Tiphys RBAC manifests again, or ask an administrator to grant it."
             )
+            forbidden.reason = message
+            return forbidden
         case 404:
             return NotFound(f"Not found: cannot {action}: {message}")
         case 409:
@@ -77,6 +85,8 @@ def error_for_status(status: int, body: bytes | str | None, action: str) -> Step
         case 429:
             return TooManyRequests(f"Too many requests (429): cannot {action}: {message}")
         case 400 | 422:
-            return Invalid(f"Invalid request ({status}): cannot {action}: {message}")
+            invalid = Invalid(f"Invalid request ({status}): cannot {action}: {message}")
+            invalid.reason = message
+            return invalid
         case _:
             return Unreachable(f"Cannot {action}: the API server returned status {status}: {message}")

@@ -1,0 +1,1 @@
+"""The resize-storage runbook, which grows the data volumes of current and future servers."""

@@ -1,0 +1,147 @@
+"""The plan of a resize, and its description."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from steps.clients.kube.pods import is_terminating
+from steps.cluster.changes.frame import DRY_RUN_REFUSED, numbered, wrapped
+from steps.cluster.client import Kube
+from steps.cluster.operator.data_volumes import size_in_spec
+from steps.cluster.resource import Cluster
+from steps.core.errors import Refused
+from steps.core.report.text import DRY_RUN
+from steps.runbooks.resize_storage import stateful_set
+from steps.runbooks.resize_storage.claims import Claim, read_claims, request_size
+from steps.runbooks.resize_storage.sizes import bytes_of, explained
+
+
+@dataclass
+class Plan:
+    """The changes that give a cluster's volumes the size `size`.
+
+    Attributes:
+        expand: The claims that are too small and can be expanded.
+        fixed: The claims that are too small and cannot be expanded, each with the reason.
+        template: Current size in the claim template, or empty if it needs no change.
+        is_missing: Whether an interrupted run left the StatefulSet deleted.
+        postponed: Reason why the template and the spec cannot be changed yet.
+    """
+
+    cluster: Cluster
+    size: str
+    expand: list[Claim] = field(default_factory=list)
+    fixed: list[tuple[Claim, str]] = field(default_factory=list)
+    template: str = ""
+    is_missing: bool = False
+    postponed: str = ""
+    refusals: list[str] = field(default_factory=list)
+
+    @property
+    def changes_spec(self) -> bool:
+        return not self.postponed and bytes_of(size_in_spec(self.cluster)) != bytes_of(self.size)
+
+    def actions(self) -> list[str]:
+        name = self.cluster.name
+        actions = [f"create the missing StatefulSet {name} from its saved copy"] if self.is_missing else []
+        actions += [f"expand {claim.name} from {claim.capacity or claim.requested}" for claim in self.expand]
+        if self.template and not self.postponed:
+            actions.append(
+                f"replace StatefulSet {name}, whose claim template has {self.template}; its pods keep running"
+            )
+        if self.changes_spec:
+            actions.append(f"change the size in the spec from {size_in_spec(self.cluster) or 'the default'}")
+        if self.expand:
+            actions.append("wait for the file systems, and restart a server only if its file system needs that")
+        return actions
+
+    def describe(self) -> str:
+        """Format the result of a dry run for a terminal."""
+        if self.refusals:
+            return "\n".join([DRY_RUN_REFUSED, *numbered(self.refusals)])
+        lines = wrapped(f"{DRY_RUN} To resize {self.cluster.name} to {explained(self.size)}, this would:", indent=0)
+        return "\n".join([*lines, *numbered(self.actions() or ["do nothing"]), *self.remaining_work()])
+
+    def remaining_work(self) -> list[str]:
+        """Return the lines that describe what the user must do after the run."""
+        lines = wrapped(self.postponed, indent=0)
+        for claim, reason in self.fixed:
+            lines += wrapped(f"{claim.name} stays at {claim.capacity or claim.requested}, because {reason}.")
+        name, namespace = self.cluster.name, self.cluster.namespace
+        if members := [claim.pod for claim, _ in self.fixed if claim.in_use]:
+            advice = "Rebuild these members one at a time. Run switch-primary before you rebuild the primary."
+            if self.cluster.server_count < 3:
+                advice = f"Scale the cluster to 3 servers with scale-cluster. {advice}"
+            lines += wrapped(advice, indent=0)
+            lines += [
+                f"  tiphys submit rebuild-member -n {namespace} -p cluster={name} -p member={pod} --wait"
+                for pod in members
+            ]
+        if unused := [claim.name for claim, _ in self.fixed if not claim.in_use]:
+            lines.append("If you do not need the data of removed servers, delete it before you scale up:")
+            lines.append(f"  kubectl delete pvc -n {namespace} {' '.join(unused)}")
+        return lines
+
+
+def make_plan(kube: Kube, cluster: Cluster, size: str) -> Plan:
+    """Plan a resize. The API server checks each change in a dry run, and no MySQL server is contacted."""
+    plan, claims = Plan(cluster, size), read_claims(kube, cluster)
+    if cluster.is_being_deleted:
+        plan.refusals.append(f"cluster {cluster.name} is being deleted")
+    plan.refusals += shrink_refusals(claims, size)
+    if plan.refusals:
+        return plan
+    for claim in claims:
+        if claim.holds(size):
+            continue
+        try:
+            reason = request_size(kube, claim, size, dry_run=True)
+        except Refused as error:
+            plan.refusals.append(f"{error}: correct that, or choose another size")
+            continue
+        if reason:
+            plan.fixed.append((claim, reason))
+        else:
+            plan.expand.append(claim)
+    _plan_template(kube, plan)
+    return plan
+
+
+def shrink_refusals(claims: list[Claim], size: str) -> list[str]:
+    """Return a list with the refusal if a member's volume is larger than `size`.
+
+    A request that was never fulfilled does not count, so that a mistyped size can be corrected. Neither does capacity
+    beyond the request, because providers round sizes up.
+    """
+    sizes = [min(claim.requested, claim.capacity or claim.requested, key=bytes_of) for claim in claims if claim.in_use]
+    largest = max(sizes, key=bytes_of, default="")
+    if bytes_of(largest) <= bytes_of(size):
+        return []
+    return [
+        f"volumes cannot shrink, and {explained(size)} is less than the current {explained(largest)}: "
+        f"set storage to {largest} or more"
+    ]
+
+
+def _plan_template(kube: Kube, plan: Plan) -> None:
+    name = plan.cluster.name
+    current = kube.find("statefulsets", name)
+    if current is None or is_terminating(current):
+        plan.is_missing = True
+        if (current := stateful_set.read_saved(kube, plan.cluster)) is None:
+            plan.refusals.append(
+                f"StatefulSet {name} is missing or being deleted, and the operator creates one only for a new cluster: "
+                "wait if the cluster is new, and otherwise create the StatefulSet from a copy of its manifest"
+            )
+            return
+    if bytes_of(stateful_set.template_size(current)) == bytes_of(plan.size):
+        return
+    plan.template = stateful_set.template_size(current)
+    if held := stateful_set.held_by_partition(current, kube.servers(name)):
+        plan.postponed = (
+            f"The claim template and the spec keep their size, because a paused rolling update holds back "
+            f"{', '.join(held)}, and a new StatefulSet would lose the earlier pod template. Finish or revert that "
+            "update, and run resize-storage again."
+        )
+    else:
+        plan.refusals += stateful_set.replacement_refusals(kube, current, plan.size)

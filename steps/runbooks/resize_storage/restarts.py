@@ -1,0 +1,99 @@
+"""Restarts the servers whose file systems grow only when they are mounted again."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Conflict, NotFound
+from steps.clients.kube.pods import backoff_reason, name_of
+from steps.cluster.changes.restart import RestartEvent, reasons_not_to_restart, restart
+from steps.cluster.changes.restart_plan import SPARED, RestartOptions, last_failure, server_instance
+from steps.cluster.client import Kube
+from steps.cluster.credentials import root_credentials
+from steps.cluster.locks.hold import HeldLock
+from steps.cluster.waiting import read_settled_cluster
+from steps.core.errors import StepError
+from steps.core.log import log
+
+DOWN, ONLINE = "down", "online"
+"""Keys in the lock's state. Each has the UIDs of the pods that were restarted in that condition, by pod name."""
+
+
+def has_crashed(pod: Object) -> bool:
+    """Return whether a pod's server has failed and is not running, as opposed to starting for the first time."""
+    return not server_instance(pod).container and bool(last_failure(pod) or backoff_reason(pod))
+
+
+@dataclass
+class Restarts:
+    """The restarts of one run. They are recorded in the lock, so that no server restarts twice."""
+
+    kube: Kube
+    cluster: str
+    held: HeldLock
+    allow_outage: bool
+    stop_reason: Callable[[], str]
+
+    def recorded(self, key: str) -> dict[str, str]:
+        return dict(self.held.lock.previous_state.get(key) or {})
+
+    def is_replacement(self, pod: Object) -> bool:
+        """Return whether this run has already restarted the pod's server."""
+        uid = pod["metadata"]["uid"]
+        return bool((self.recorded(DOWN) | self.recorded(ONLINE)).get(name_of(pod), uid) != uid)
+
+    def restart_down(self, pod: Object) -> None:
+        """Delete the pod of a server that is not in the group. A disruption budget could block its eviction."""
+        self._record(DOWN, [pod])
+        with suppress(NotFound, Conflict):
+            self.kube.delete("pods", name_of(pod), uid=pod["metadata"]["uid"])
+            log("down-member-restarted", pod=name_of(pod))
+
+    def restart_running(self, pods: Sequence[Object]) -> str:
+        """Restart running servers one at a time, with the primary last. Return why that is not safe now, or "".
+
+        If some of them are outside the group, only those are restarted, because the group is degraded without them.
+        """
+        try:
+            credentials = root_credentials(self.kube, self.kube.cluster(self.cluster))
+            snapshot = read_settled_cluster(self.kube, self.cluster, credentials, seconds=0)
+        except StepError as error:
+            return str(error).rstrip(".")
+        topology, names = snapshot.topology, [name_of(pod) for pod in pods]
+        outside = [pod for pod in pods if topology.quorum and topology.member_in_pod(name_of(pod)) is None]
+        for pod in outside:
+            self.restart_down(pod)
+        reasons = reasons_not_to_restart(snapshot, allow_outage=self.allow_outage)
+        if topology.primary and topology.primary.pod in names:
+            reasons += snapshot.cluster_set.switch_refusals(self.cluster)
+        if outside or reasons:
+            return "; ".join(reasons)
+        spared = dict.fromkeys(map(name_of, snapshot.servers), SPARED)
+        options = RestartOptions(original_identities=spared | _uids(pods), allow_outage=self.allow_outage)
+
+        def record(event: RestartEvent) -> None:
+            if event.kind == "restarting":
+                self._record(ONLINE, [pods[names.index(event.pod)]])
+            event.write_log()
+
+        workflow = self.held.lock.workflow
+        restart(
+            self.kube,
+            self.cluster,
+            credentials,
+            options,
+            workflow=workflow,
+            on_progress=record,
+            stop_reason=self.stop_reason,
+        )
+        return ""
+
+    def _record(self, key: str, pods: Sequence[Object]) -> None:
+        self.held.save({key: self.recorded(key) | _uids(pods)})
+
+
+def _uids(pods: Sequence[Object]) -> dict[str, str]:
+    return {name_of(pod): pod["metadata"]["uid"] for pod in pods}
