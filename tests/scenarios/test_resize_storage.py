@@ -12,8 +12,9 @@ from contextlib import suppress
 import pytest
 from cluster_health import lock_of, wait_until_healthy
 from platform_run import Platform, wait_for
-from shop_writers import Shop
+from shop_writers import Shop, connect
 
+from steps.clients.mysql.connection import query
 from steps.cluster.operator.data_volumes import size_in_spec
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
@@ -76,12 +77,12 @@ def test_killed_runs_finish_without_a_restart_or_a_failed_write(platform: Platfo
             time.sleep(chance.uniform(0, 0.4))
             kill_step(platform, run)
             done = platform.ended(run)
-            print(size, [node["displayName"] for node in done.workflow["status"]["nodes"].values()])
             assert done.phase == "Succeeded", platform.logs(done)
             assert_finished(platform, size)
             assert capacities(platform) == [size] * 3
     assert pod_uids(platform) == before and shop.acknowledged and shop.sent.keys() == shop.acknowledged.keys()
     print(platform.succeeds("resize-storage", cluster=cluster, storage="2G", dry_run=True).outputs["summary"])
+    assert done.outputs["summary"].count("its server sees") == 3
     print(done.outputs["summary"])
 
 
@@ -100,6 +101,17 @@ def test_offline_expansion_restarts_each_server_once_and_the_primary_last(platfo
     assert first < set(pod_uids(platform)) and not set(before) & set(pod_uids(platform))
     newest = max(platform.kube.servers(cluster), key=lambda pod: pod["metadata"]["creationTimestamp"])
     assert newest["metadata"]["name"] == primary != wait_until_healthy(platform, cluster).primary.pod
+
+
+def test_member_outside_the_group_is_restarted_first(platform: Platform, cluster: str) -> None:
+    set_class(platform, "offline")
+    member = wait_until_healthy(platform, cluster).secondaries[0]
+    with connect(platform, cluster, member.address) as connection:
+        query(connection, "STOP GROUP_REPLICATION")
+    done = platform.succeeds("resize-storage", 900, cluster=cluster, storage="2500Mi", restart_after_seconds=1)
+    oldest = min(platform.kube.servers(cluster), key=lambda pod: pod["metadata"]["creationTimestamp"])
+    assert oldest["metadata"]["name"] == member.pod and "down-member-restarted" in platform.logs(done)
+    assert capacities(platform) == ["2500Mi"] * 3
 
 
 def test_printed_command_rebuilds_a_member_with_the_new_size(platform: Platform, cluster: str) -> None:

@@ -16,14 +16,16 @@ from steps.clients.kube.api import ExecResult
 from steps.clients.kube.errors import error_for_status
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
-from steps.cluster.operator.data_volumes import size_in_spec, size_request
+from steps.cluster.operator.data_volumes import size_in_spec, size_request, spec_with_size
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Refused, StepError, TimedOut
 from steps.runbooks.resize_storage import growth, step
 from steps.runbooks.resize_storage.sizes import plain_size
 from steps.runbooks.resize_storage.stateful_set import saved_name, template_size
 from steps.runs.rollback.step import roll_back
+from tiphys.local.api.client import Kube as LocalKube
 from tiphys.local.innodbcluster.spec import parse
+from tiphys.local.operator.ensure import ensure_objects
 from tiphys.local.operator.workloads import stateful_set
 
 NUMBERS = itertools.count()
@@ -257,3 +259,39 @@ def test_file_system_that_stays_small_is_reported(kube, monkeypatch):
     servers.expand_claims()
     with pytest.raises(TimedOut, match=r"has 20Gi, but its server sees only 5\.00 GiB"):
         servers.resize(timeout_seconds=0)
+
+
+def test_running_servers_are_not_restarted_without_a_view_of_the_group(kube):
+    servers = Servers(kube, "offline")
+    for ordinal in range(3):
+        servers.set_status(ordinal, RUNNING, ready=True)
+    servers.expand_claims()
+    pods = servers.pods()
+    with pytest.raises(TimedOut, match=r"A restart is needed, but .*secrets"):
+        servers.resize(timeout_seconds=0, restart_after_seconds=0)
+    assert servers.pods() == pods and servers.sizes() == ("20Gi", "20Gi")
+
+
+def test_policy_that_would_change_the_pod_template_is_a_refusal(kube, monkeypatch):
+    servers = Servers(kube)
+    monkeypatch.setattr(Kube, "create", lambda *_, **__: {"spec": {"template": {}}})
+    with pytest.raises(Refused, match="would restart all servers"):
+        servers.resize()
+
+
+async def test_local_operator_ignores_edits_and_creates_no_missing_stateful_set(api, kube):
+    async def reconcile():
+        async with LocalKube.from_home(api.home) as local:
+            await ensure_objects(local, parse(kube.cluster(servers.name)), 0)
+
+    servers = Servers(kube)
+    before = servers.stateful_set()["spec"]
+    kube.patch_cluster(servers.name, {"spec": {"podSpec": {"priorityClassName": "high"}, **spec_with_size("9Gi")}})
+    kube.patch("innodbclusters", servers.name, {"status": {"createTime": "2026-01-01T00:00:00Z"}}, subresource="status")
+    await reconcile()
+    assert servers.stateful_set()["spec"] == before
+    kube.delete("statefulsets", servers.name, orphan=True)
+    eventually(lambda: kube.find("statefulsets", servers.name) is None)
+    await reconcile()
+    with pytest.raises(Refused, match="is missing or being deleted"):
+        servers.resize()

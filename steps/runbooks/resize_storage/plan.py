@@ -66,7 +66,7 @@ class Plan:
         """Return the lines that describe what the user must do after the run."""
         lines = wrapped(self.postponed, indent=0)
         for claim, reason in self.fixed:
-            lines += wrapped(f"{claim.name} stays at {claim.capacity or claim.requested}, because {reason}.")
+            lines += wrapped(f"{claim.name} stays at {claim.capacity or claim.requested}: {reason}.")
         name, namespace = self.cluster.name, self.cluster.namespace
         if members := [claim.pod for claim, _ in self.fixed if claim.in_use]:
             advice = "Rebuild these members one at a time. Run switch-primary before you rebuild the primary."

@@ -30,7 +30,7 @@ from tiphys.local.apiserver.requests import Target, is_true
 from tiphys.local.apiserver.store import Store
 from tiphys.local.process.launch import Launch, LaunchError, exec_launch
 from tiphys.local.process.service import die_with_parent
-from tiphys.local.process.settings import PLATFORM_VARIABLE
+from tiphys.local.process.settings import PLATFORM_VARIABLE, Settings
 
 log = logging.getLogger(__name__)
 
@@ -71,6 +71,11 @@ async def handle_exec(request: web.Request, target: Target, store: Store, home: 
 
 
 def _launch(home: Path, pod: dict[str, Any], container: str, argv: list[str]) -> Launch:
+    # Volumes are linked below the pod's root directory, so translate an argument that is a mount path, as for `df`.
+    root = Settings(home).pod_folder(pod["metadata"]["uid"]) / "root"
+    specs = [item for item in pod["spec"]["containers"] if item["name"] == container]
+    mounts = {mount["mountPath"] for item in specs for mount in item.get("volumeMounts") or []}
+    argv = [str(root / word.lstrip("/")) if word in mounts else word for word in argv]
     try:
         return exec_launch(home, pod, container, argv)
     except LaunchError as error:
