@@ -12,6 +12,7 @@ resources:
   - namespace.yaml
   - notify-state.yaml
   - probe.yaml
+  - roles-resize-storage.yaml
   - roles-rotate-credentials.yaml
   - roles.yaml
   - service-accounts.yaml
@@ -44,6 +45,7 @@ resources:
   - workflows/reap.yaml
   - workflows/rebuild-member.yaml
   - workflows/recover-table.yaml
+  - workflows/resize-storage.yaml
   - workflows/restore.yaml
   - workflows/rolling-restart.yaml
   - workflows/rotate-credentials.yaml

@@ -110,7 +110,7 @@ ACCOUNTS_BY_MODULE = {
     "backups/physical/seeding/requirements.py": [RUNBOOKS],
     "backups/physical/seeding/seed.py": ["tiphys-clones", VERIFICATIONS],
     "cluster/health/read_facts.py": [RUNBOOKS, GAME_DAYS, UPGRADES, INCIDENTS],
-    "cluster/changes/restart.py": [RUNBOOKS, CONFIG, REAP, UPGRADES],
+    "cluster/changes/restart.py": ["tiphys-resizes", RUNBOOKS, CONFIG, REAP, UPGRADES],
     "cluster/config/stored.py": [CONFIG, REAP],
     "cluster/operator/rejection.py": [RUNBOOKS],
     "runbooks/set_config/restart.py": [CONFIG, REAP],

@@ -6,6 +6,7 @@ Argo's executor reports a step's outputs with the pod's own account. Without the
 from pathlib import Path
 
 import yaml
+from roles_help import documents
 
 BASE = Path(__file__).parents[2] / "manifests" / "base"
 
@@ -13,9 +14,5 @@ BASE = Path(__file__).parents[2] / "manifests" / "base"
 def test_exactly_the_accounts_of_step_pods_have_the_executor_role():
     specs = [yaml.load(path.read_text(), yaml.CSafeLoader)["spec"] for path in (BASE / "workflows").glob("*.yaml")]
     used = {part.get("serviceAccountName") for spec in specs for part in (spec, *spec.get("templates", []))} - {None}
-    (binding,) = (
-        item
-        for item in yaml.safe_load_all((BASE / "roles.yaml").read_text())
-        if item.get("roleRef", {}).get("name") == "tiphys-executor"
-    )
-    assert {subject["name"] for subject in binding["subjects"]} == used
+    bindings = [item for item in documents("roles.yaml") if item.get("roleRef", {}).get("name") == "tiphys-executor"]
+    assert {subject["name"] for binding in bindings for subject in binding["subjects"]} == used

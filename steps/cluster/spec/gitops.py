@@ -124,6 +124,7 @@ def chart_values(spec: Mapping[str, Any]) -> dict[str, Any]:
         # Set `routerInstances` rather than `router.instances`, because the chart fails if the two disagree.
         # Omit a count of 0, which the chart rejects.
         "routerInstances": (spec.get("router") or {}).get("instances") or None,
+        "datadirVolumeClaimTemplate": spec.get("datadirVolumeClaimTemplate"),
         "serverVersion": spec.get("version"),
         "serverConfig": {"mycnf": spec["mycnf"]} if "mycnf" in spec else None,
     }

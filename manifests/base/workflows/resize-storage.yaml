@@ -1,0 +1,479 @@
+# Rendered by `tiphys render` from workflows/resize_storage.py; change that file, not this one.
+apiVersion: argoproj.io/v1alpha1
+kind: WorkflowTemplate
+metadata:
+  name: resize-storage
+  annotations:
+    tiphys.dev/about: |
+      Grows the volume of every server. It also changes the StatefulSet's claim template and the cluster's spec, so that
+      servers that are added or rebuilt later get the new size. The cluster need not be healthy.
+
+      A server is restarted only if its file system cannot grow while it is mounted. If the storage class cannot expand
+      volumes, the run prints the `rebuild-member` commands that replace them. It refuses to shrink a volume. `dry-run` shows
+      the plan.
+    workflows.argoproj.io/description: Grows the servers' data volumes.
+    workflows.argoproj.io/title: Resize storage
+  labels:
+    app.kubernetes.io/part-of: tiphys
+spec:
+  activeDeadlineSeconds: 315360000
+  arguments:
+    parameters:
+      - name: cluster
+        description: Name of the InnoDBCluster.
+      - name: storage
+        description: New size of each server's volume, such as 20Gi (powers of 1024) or 20G (powers of 1000).
+      - name: timeout-seconds
+        description: Seconds to wait for the volumes to grow, not counting restarts.
+        value: "900"
+      - name: restart-after-seconds
+        description: Restart a server if its claim reports FileSystemResizePending for this long. Most volume drivers grow the file system of a running server before that.
+        value: "180"
+      - name: allow-outage
+        description: Allow restarts in a cluster of one or two servers. With one server, the database is down during the restart. With two, it is down if either server fails during a restart. Cannot be set through a webhook.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+      - name: dry-run
+        description: Show the plan without changing anything. Fails if the real run would be refused.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+  artifactGC:
+    strategy: Never
+  entrypoint: resize-storage-gate
+  metrics:
+    prometheus:
+      - name: tiphys_runs_total
+        counter:
+          value: "1"
+        help: Runs that came to an end.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: resize-storage
+          - key: phase
+            value: '{{status}}'
+      - name: tiphys_run_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the last run with this phase, as a Unix timestamp.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: resize-storage
+          - key: phase
+            value: '{{status}}'
+  onExit: afterwards
+  podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+  securityContext:
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  serviceAccountName: tiphys-resizes
+  synchronization:
+    mutexes:
+      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+  templates:
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: resize-storage
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--storage={{inputs.parameters.storage}}"
+          - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
+          - "--restart-after-seconds={{inputs.parameters.restart-after-seconds}}"
+          - "--allow-outage={{inputs.parameters.allow-outage}}"
+          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - resize-storage
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: storage
+          - name: timeout-seconds
+          - name: restart-after-seconds
+          - name: allow-outage
+          - name: dry-run
+          - name: can-ask
+            value: "false"
+      outputs:
+        parameters:
+          - name: summary
+            description: The plan of a dry run, or the size of each volume and any remaining work.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+          - name: restarted
+            description: Pods that were restarted, separated by commas.
+            globalName: restarted
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/restarted
+          - name: needs-rebuild
+            description: Pods whose volumes cannot be expanded, separated by commas.
+            globalName: needs-rebuild
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/needs-rebuild
+          - name: git-change
+            description: The change to make in Git if Argo CD, Flux or Helm manages the cluster. Otherwise empty.
+            globalName: git-change
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/git-change
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-undo
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - drill-undo
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: keep-ledger
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "5m"
+    - name: afterwards
+      steps:
+        - - name: drill-undo
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: keep-ledger
+                  value: "true"
+            continueOn:
+              error: true
+              failed: true
+            template: drill-undo
+            when: '{{workflow.status}} != Succeeded'
+        - - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+            when: '{{workflow.status}} != Succeeded'
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--approve={{inputs.parameters.approve}}"
+        command:
+          - step
+          - drill-approval
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      timeout: "1m"
+    - name: approval-form
+      inputs:
+        parameters:
+          - name: approve
+            default: "NO"
+            description: Run resize-storage on this protected cluster, with the parameters of this run?
+            enum:
+              - "YES"
+              - "NO"
+      outputs:
+        parameters:
+          - name: approve
+            valueFrom:
+              default: "NO"
+              supplied: {}
+      suspend:
+        duration: "2h"
+    - name: approval
+      outputs:
+        parameters:
+          - name: approved-at
+            description: Time of the approval, if the run needed one.
+            globalName: approved-at
+            valueFrom:
+              parameter: '{{steps.form.finishedAt}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: form
+            template: approval-form
+          - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+        - - name: answer
+            arguments:
+              parameters:
+                - name: approve
+                  value: '{{steps.form.outputs.parameters.approve}}'
+            template: drill-approval
+    - name: resize-storage-gate
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: resize-storage
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: storage
+                  value: '{{workflow.parameters.storage}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+                - name: restart-after-seconds
+                  value: '{{workflow.parameters.restart-after-seconds}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: can-ask
+                  value: "true"
+            template: resize-storage
+        - - name: approval
+            template: resize-storage-gate-approved
+            when: '{{steps.resize-storage.outputs.parameters.asks-approval}} == true'
+    - name: resize-storage-gate-approved
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: request
+            template: approval
+        - - name: approved
+            template: resize-storage-gate
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: tiphys-notify
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - notify
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_WORKFLOW_STATUS
+            value: '{{workflow.status}}'
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      serviceAccountName: tiphys-notify
+      timeout: "120s"
+  volumes:
+    - name: tiphys-scratch
+      emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: 'Resize storage: {{workflow.parameters.cluster}}'
