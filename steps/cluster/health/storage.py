@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -10,6 +11,8 @@ from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, unknown
 
 DISK_HIGH, DISK_FULL = 0.80, 0.92
 """Warning and critical thresholds for the fraction of a disk in use."""
+DISK_RESIZED = 0.6
+"""Fraction of a disk that is in use after the suggested resize."""
 
 _QUANTITY = re.compile(r"(\d+(?:\.\d+)?)(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?")
 _FACTORS = {"": 1, **{f"{unit}i": 1 << 10 * power for power, unit in enumerate("KMGTP", 1)}}
@@ -28,6 +31,7 @@ class Volume:
         used_bytes: Used space on the file system.
         error: Reason why the file system could not be read.
         claim_deleted: Whether the claim is marked for deletion although the pod is not.
+        remedy: How to make room, if the volume is filling up.
     """
 
     pod: str
@@ -38,6 +42,7 @@ class Volume:
     used_bytes: int = 0
     error: str = ""
     claim_deleted: bool = False
+    remedy: str = ""
 
     @property
     def disk_used(self) -> float | None:
@@ -48,6 +53,24 @@ class Volume:
     def claim_used(self) -> float | None:
         """Fraction of the claim that the server's files use, or None if it is unknown."""
         return None if self.stored_bytes is None or not self.claimed_bytes else self.stored_bytes / self.claimed_bytes
+
+    @property
+    def fullest(self) -> float:
+        """The greater of `disk_used` and `claim_used`, or 0 if both are unknown."""
+        return max(self.disk_used or 0, self.claim_used or 0)
+
+    @property
+    def fullest_usage(self) -> tuple[int, int]:
+        """The used and total bytes from which `fullest` is computed."""
+        if self.fullest == self.disk_used:
+            return self.used_bytes, self.disk_bytes or 0
+        return self.stored_bytes or 0, self.claimed_bytes
+
+
+def resize_command(cluster: str, used_bytes: int, current_bytes: int = 0) -> str:
+    """Return the command that grows a cluster's volumes to a whole number of GiB, with room to spare."""
+    size = max(math.ceil(used_bytes / DISK_RESIZED / 2**30), current_bytes // 2**30 + 1)
+    return f"tiphys submit resize-storage -p cluster={cluster} -p storage={size}Gi"
 
 
 def quantity(text: str) -> int:
@@ -89,38 +112,37 @@ def judge_storage(volumes: Sequence[Volume]) -> list[Finding]:
         elif (
             finding := _judge_usage(
                 "disk",
-                volume.pod,
+                volume,
                 volume.disk_used,
-                f"{_format_size(volume.used_bytes)} of {_format_size(volume.disk_bytes)}",
+                f"{format_size(volume.used_bytes)} of {format_size(volume.disk_bytes)}",
             )
         ) is None:
             usages.append(volume.disk_used)
         else:
             findings.append(finding)
         if volume.claim_used is not None:
-            stored, claimed = _format_size(volume.stored_bytes), _format_size(volume.claimed_bytes)
+            stored, claimed = format_size(volume.stored_bytes), format_size(volume.claimed_bytes)
             details = f"claim {volume.claim}: the server stores {stored} of {claimed}"
-            if (finding := _judge_usage("volume claims", volume.pod, volume.claim_used, details)) is not None:
+            if (finding := _judge_usage("volume claims", volume, volume.claim_used, details)) is not None:
                 findings.append(finding)
     if usages:
         findings.append(Finding("disk", OK, f"at most {max(usages):.0%} in use"))
     return findings
 
 
-def _judge_usage(check: str, pod: str, used: float, details: str) -> Finding | None:
+def _judge_usage(check: str, volume: Volume, used: float, details: str) -> Finding | None:
     if used < DISK_HIGH:
         return None
     return Finding(
         check,
         CRITICAL if used >= DISK_FULL else WARNING,
-        f"{pod}: {used:.0%} in use ({details})",
-        "when its disk is full, a server stops accepting writes and leaves the group",
-        "expand the volume claim, or free up space by removing old binary logs (binlog_expire_logs_seconds) or "
-        "unused schemas",
+        f"{volume.pod}: {used:.0%} in use ({details})",
+        "if its disk is full, a server's writes wait, and it may crash",
+        volume.remedy or "run purge-binlogs or resize-storage",
     )
 
 
-def _format_size(count: int | None) -> str:
+def format_size(count: int | None) -> str:
     size, units = float(count or 0), ["B", "KiB", "MiB", "GiB", "TiB"]
     while size >= 1024 and len(units) > 1:
         size /= 1024

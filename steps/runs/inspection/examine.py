@@ -21,6 +21,7 @@ from steps.cluster.policy.declared import read_declarations
 from steps.cluster.topology import server_addresses
 from steps.cluster.waiting import read_settled_cluster
 from steps.runs.inspection.judge import Inspection, judge_all
+from steps.runs.inspection.space import with_remedies
 
 
 @dataclass(frozen=True)
@@ -63,7 +64,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         facts=read_facts_of_snapshot(kube, snapshot, credentials, timeout=timeout),
         servers=servers,
         placement=read_placement(kube, snapshot.cluster, snapshot.servers, snapshot.routers),
-        volumes=read_volumes(kube, snapshot.servers, servers),
+        volumes=with_remedies(kube, resource, credentials, read_volumes(kube, snapshot.servers, servers)),
         mycnf=snapshot.cluster.mycnf,
         config=config,
         config_error=config_error,

@@ -1,0 +1,1 @@
+"""Finds the binary log files that the members of a cluster can purge."""

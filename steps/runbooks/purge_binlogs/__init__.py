@@ -1,0 +1,1 @@
+"""The purge-binlogs runbook."""

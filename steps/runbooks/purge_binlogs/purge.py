@@ -1,0 +1,113 @@
+"""Purges the planned files on one member, even if its disk is full."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+
+from steps.backups.purging.plan import LogFile
+from steps.backups.purging.survey import Server
+from steps.backups.purging.volume import Listing, LogVolume
+from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, Connection, query
+from steps.core.errors import StepError, Temporary
+from steps.core.log import log
+from steps.core.polling import poll_until
+
+MIN_FREE_BYTES = 4 << 20
+"""A disk with less free space counts as full.
+
+PURGE writes two small files before it deletes anything. If it cannot, it waits while holding the lock of the index.
+"""
+PURGE_SECONDS = 20
+_BACKUP_LOCK_SQL = f"""
+SELECT processlist_id, (SELECT attr_value FROM performance_schema.session_connect_attrs a
+  WHERE a.processlist_id = t.processlist_id AND attr_name = '{WORKFLOW_ATTRIBUTE}')
+FROM performance_schema.metadata_locks JOIN performance_schema.threads t ON thread_id = owner_thread_id
+WHERE object_type = 'BACKUP LOCK' AND lock_type = 'SHARED' AND lock_status = 'GRANTED'
+"""
+
+
+@dataclass
+class Purge:
+    """The progress of one member.
+
+    Attributes:
+        listing: The latest state of the volume.
+        obstacle: Why the purge is incomplete, or an empty string.
+    """
+
+    server: Server
+    volume: LogVolume
+    listing: Listing
+    files_purged: int = 0
+    bytes_purged: int = 0
+    obstacle: str = ""
+
+    @property
+    def is_full(self) -> bool:
+        return self.listing.free_bytes < MIN_FREE_BYTES
+
+    def run(self, files: Sequence[LogFile], rotate: bool, deadline: float) -> None:
+        """Purge `files`, and then close the current file if `rotate` is set. Retry until the deadline."""
+        for _ in poll_until(deadline, interval=1):
+            try:
+                obstacle = self._attempt(files, rotate)
+            except StepError as error:
+                obstacle = " ".join(str(error).split())
+            if obstacle and obstacle != self.obstacle:
+                log("binlog-purge-delayed", pod=self.server.pod, reason=obstacle)
+            self.obstacle = obstacle
+            if not obstacle:
+                break
+        indexed = {entry.name for entry in self.listing.entries}
+        gone = [file for file in files if file.name not in indexed]
+        self.files_purged += len(gone)
+        self.bytes_purged += sum(file.size for file in gone)
+        if gone and not self.obstacle:
+            log("binlogs-purged", pod=self.server.pod, last=gone[-1].name, free_bytes=self.listing.free_bytes)
+
+    def _attempt(self, files: Sequence[LogFile], rotate: bool) -> str:
+        """Do what is still missing. Return the obstacle, or an empty string if the result has been verified."""
+        self.listing = self.volume.listing()
+        planned = {file.name: file for file in files}
+        warnings = []
+        with self.server.session(PURGE_SECONDS) as connection:
+            if query(connection, "SELECT @@server_uuid")[0][0] != self.server.uuid:
+                return "the server was replaced after the plan was made. Run purge-binlogs again"
+            if remaining := [entry for entry in self.listing.entries[:-1] if entry.name in planned]:
+                if holder := _backup_lock_holder(connection):
+                    return f"{holder} holds the backup lock. Wait for it to finish, or stop it"
+                first_kept = self.listing.entries[len(remaining)].name
+                for entry in remaining:
+                    if not self.is_full:
+                        break
+                    self.volume.truncate(entry, planned[entry.name].header_bytes)
+                    log("binlog-truncated", pod=self.server.pod, file=entry.name)
+                    self.listing = self.volume.listing()
+                if not self.listing.free_bytes:
+                    return "the disk has no space for a new index"
+                query(connection, "PURGE BINARY LOGS TO %s", [first_kept])
+                # A file that a reader has open stops the purge with only a warning.
+                warnings = [str(row[2]) for row in query(connection, "SHOW WARNINGS")]
+                self.listing = self.volume.listing()
+        if not files and (self.is_full or not rotate):
+            return ""
+        return self._verify(planned, warnings, rotate)
+
+    def _verify(self, planned: Collection[str], warnings: Sequence[str], rotate: bool) -> str:
+        try:
+            with self.server.session() as connection:
+                names = [row[0] for row in query(connection, "SHOW BINARY LOGS")]
+                if names[0] in planned:
+                    return " ".join(warnings) or f"SHOW BINARY LOGS still lists {names[0]}"
+                # The server aborts if it cannot create the next file.
+                if rotate and not self.is_full:
+                    query(connection, "FLUSH LOCAL BINARY LOGS")
+        except Temporary:
+            return "SHOW BINARY LOGS does not respond. A write that found the disk full retries only once a minute"
+        return ""
+
+
+def _backup_lock_holder(connection: Connection) -> str:
+    holders = query(connection, _BACKUP_LOCK_SQL)
+    return " and ".join(f"run {workflow}" if workflow else f"connection {number}" for number, workflow in holders)

@@ -1,0 +1,12 @@
+"""The declaration of `purge-binlogs`."""
+
+from steps.core.runbook import PREFLIGHT, REPAIR, REPAIR_PRIORITY, Declaration
+
+RUNBOOK = Declaration(name="purge-binlogs", lock=REPAIR, limited=False, priority=REPAIR_PRIORITY, dry_run=PREFLIGHT)
+
+STEPS = {
+    "purge-binlogs": (
+        "steps.runbooks.purge_binlogs.step:purge_binlogs",
+        "Delete the binary log files that are no longer needed.",
+    ),
+}

@@ -1,0 +1,165 @@
+"""The purge-binlogs step. It stores no state, because every attempt makes a new plan from the files that remain."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+
+import click
+
+from steps.backups.purging.plan import ACCEPTABLE, MemberPlan
+from steps.backups.purging.survey import Survey, survey
+from steps.cluster import client
+from steps.cluster.changes.frame import DRY_RUN_REFUSED, wrapped
+from steps.cluster.client import Kube
+from steps.cluster.credentials import root_credentials
+from steps.cluster.health.storage import resize_command
+from steps.cluster.options import accepted_findings, finding_names
+from steps.cluster.options import dry_run as dry_run_option
+from steps.cluster.policy.declared import with_declared
+from steps.core import polling
+from steps.core.declare import option, parameter, step, target_options
+from steps.core.errors import Refused, StepError
+from steps.core.log import log
+from steps.core.parameters import Text
+from steps.core.parameters.spelling import duration_seconds
+from steps.core.report.text import DRY_RUN, counted, format_bytes
+from steps.runbooks.purge_binlogs.purge import Purge
+
+KEEP = Text("a duration such as 24h, 90m or 0", "0-9smhd", 12, first="0-9", form="duration")
+
+
+@dataclass(frozen=True)
+class PurgeBinlogsOutputs:
+    plan: str = parameter("The files that each member purges, and the reasons for keeping the rest.", is_global=True)
+    summary: str = parameter("The purged files and the free space of each member.", is_global=True, default="")
+    freed_bytes: int = parameter("Total size of the purged files on all members.", is_global=True, default=0)
+
+
+@step("purge-binlogs")
+@target_options
+@option(
+    "--keep",
+    type=KEEP,
+    default="24h",
+    help="Keep files that were written within this time, such as 24h, 90m or 0, for readers that Tiphys does not know.",
+)
+@option(
+    "--accept",
+    type=finding_names(),
+    default=None,
+    help="Readers to ignore, separated by commas. unreachable: members and read replicas that do not respond, which "
+    "may then need a rebuild. cluster-set: the replica clusters of a ClusterSet.",
+)
+@option(
+    "--timeout-seconds",
+    type=click.IntRange(1, 86400),
+    default=180,
+    help="Time in seconds to wait for a backup lock, a file that is in use, or a write that found the disk full.",
+)
+@dry_run_option
+def purge_binlogs(
+    namespace: str, cluster: str, keep: str, accept: str | None, timeout_seconds: int, dry_run: bool
+) -> PurgeBinlogsOutputs:
+    """Purge the binary log files that the archive and all servers already have, and that are older than `keep`."""
+    accepted = accepted_findings(accept, ACCEPTABLE)
+    keep_seconds = duration_seconds(keep) or 0
+    kube = client.connect(namespace)
+    state = _checked_survey(kube, cluster, dry_run)
+    plans = state.plans(keep_seconds, accepted)
+    plan = "\n".join([*([DRY_RUN] if dry_run else []), *describe(state, plans, accepted)])
+    log("plan-made", plan=plan, dry_run=dry_run)
+    if dry_run:
+        return PurgeBinlogsOutputs(plan)
+
+    purges = {
+        member.pod: Purge(member, member.volume, member.listing)
+        for member in state.members
+        if member.volume and member.listing and member.files
+    }
+    deadline = polling.now() + timeout_seconds
+    _purge_all(purges, plans, deadline, may_rotate=True)
+    if any(plan.rotate for plan in plans.values()):
+        # The files that were just closed may go too, if the readers have their transactions by now.
+        plans |= survey_cluster(kube, cluster).plans(keep_seconds, accepted)
+        unblocked = {pod: purge for pod, purge in purges.items() if not purge.obstacle}
+        _purge_all(unblocked, plans, deadline, may_rotate=False)
+
+    summary = [line for pod, purge in purges.items() for line in wrapped(_result(purge, plans[pod]))]
+    outputs = PurgeBinlogsOutputs(plan, "\n".join(summary), sum(purge.bytes_purged for purge in purges.values()))
+    if problems := _problems(cluster, state, purges):
+        raise StepError(f"The purge is incomplete. {'. '.join(problems)}.", outputs)
+    return outputs
+
+
+def survey_cluster(kube: Kube, cluster: str) -> Survey:
+    # An unreadable entry in the ConfigMap tiphys-clusters is an error, because it might turn archiving on.
+    resource = with_declared(kube, kube.cluster(cluster), strict=True)
+    return survey(kube, resource, root_credentials(kube, resource))
+
+
+def _checked_survey(kube: Kube, cluster: str, dry_run: bool) -> Survey:
+    state = survey_cluster(kube, cluster)
+    if state.archive_error:
+        reason = (
+            f"archiving is on, but the archive cannot be read ({state.archive_error}). Restore access to it, or run "
+            "resize-storage. If you can do without the unarchived transactions, turn archiving off first"
+        )
+    elif not any(member.files for member in state.members):
+        errors = "; ".join(f"{member.pod}: {member.error}" for member in state.members)
+        reason = f"no member's binary log can be read ({errors}). If a full disk stops the servers, run resize-storage"
+    else:
+        return state
+    raise Refused.because([reason], PurgeBinlogsOutputs(f"{DRY_RUN_REFUSED if dry_run else 'refused:'} {reason}"))
+
+
+def _purge_all(purges: Mapping[str, Purge], plans: Mapping[str, MemberPlan], deadline: float, may_rotate: bool) -> None:
+    """Purge on all members in parallel, so that a backup of one member does not delay the others."""
+
+    def run(pod: str) -> None:
+        purges[pod].run(plans[pod].purged, may_rotate and plans[pod].rotate, deadline)
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(run, purges))
+
+
+def describe(state: Survey, plans: Mapping[str, MemberPlan], accepted: Collection[str]) -> list[str]:
+    """Return the lines of the plan."""
+    lines = []
+    for member in state.members:
+        if (plan := plans.get(member.pod)) is None:
+            lines += wrapped(f"{member.pod}: skipped: {member.error}")
+            continue
+        files = f"{counted(len(plan.purged), 'file')} up to {plan.purged[-1].name}" if plan.purged else "no file"
+        lines.append(f"{member.pod}: purge {files}, which frees {format_bytes(plan.freed_bytes)}")
+        for hold in plan.holds:
+            lines += wrapped(f"keep {format_bytes(hold.size)}: {hold.reason}", "  ", indent=4)
+        if plan.rotate:
+            lines.append("  then close the current file, and purge it if no reader needs it")
+    for reader in state.readers:
+        if reader.accept in accepted:
+            lines += wrapped(f"accepted: {reader.name} {reader.explanation}")
+    return lines
+
+
+def _result(purge: Purge, plan: MemberPlan) -> str:
+    before = purge.server.listing or purge.listing
+    hold = plan.holds[0]
+    return (
+        f"{purge.server.pod}: purged {counted(purge.files_purged, 'file')} ({format_bytes(purge.bytes_purged)}); "
+        f"free space went from {format_bytes(before.free_bytes)} to {format_bytes(purge.listing.free_bytes)}; "
+        f"kept {format_bytes(hold.size)}: {hold.reason}"
+    )
+
+
+def _problems(cluster: str, state: Survey, purges: Mapping[str, Purge]) -> list[str]:
+    responding = [member for member in state.members if member.executed is not None]
+    problems = [f"{member.pod}: {member.error}" for member in responding if member.error]
+    for pod, purge in purges.items():
+        if purge.obstacle:
+            problems.append(f"{pod}: {purge.obstacle.rstrip('.')}")
+        if purge.is_full:
+            command = resize_command(cluster, purge.listing.disk_bytes)
+            problems.append(f"The disk of {pod} is still full. See the plan for what was kept, or run `{command}`")
+    return problems

@@ -1,0 +1,138 @@
+"""Tests of purge-binlogs with a real group and a real archive."""
+
+import os
+import time
+from contextlib import closing
+
+import pytest
+from binlog_help import Archived
+from group_cluster import run
+from mysql_group import GROUP, ROOT
+from purge_help import execute_here, make_members, names, purge, write_files
+from waiting import eventually
+
+from steps.backups.binlogs.members import read_logs
+from steps.backups.purging.survey import survey
+from steps.clients.mysql.binlog.stream import SourceLost, follow
+from steps.clients.mysql.connection import query
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.client import Kube
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.core.errors import Refused, StepError
+from steps.runbooks.archive_binlogs.history import history_of, open_history
+
+
+@pytest.fixture(scope="module")
+def members(api, group):
+    with api.connect() as kube:
+        make_members(kube, group)
+
+
+@pytest.fixture(autouse=True)
+def demo(members, kube, group, monkeypatch):
+    monkeypatch.setattr(Kube, "execute", execute_here)
+    spec = {"instances": 3, "readReplicas": None}
+    kube.patch_cluster("demo", {"metadata": {"labels": {BINLOGS_LABEL: None}}, "spec": spec})
+    write_files(group, 2)
+
+
+def test_dry_run_changes_nothing_and_the_run_keeps_the_last_day(group):
+    before = [names(server) for server in group]
+    for name in before[0][:-2]:
+        os.utime(group[0].folder / "data" / name, (time.time() - 25 * 3600,) * 2)
+    old_bytes = sum(row[1] for row in run(group[0], "SHOW BINARY LOGS")[:-2])
+    plan = purge("24h", dry_run=True).plan
+    assert f"up to {before[0][-3]}" in plan and "demo-1: purge no file" in plan
+    assert [names(server) for server in group] == before
+
+    assert purge("24h").freed_bytes == old_bytes
+    assert [names(server) for server in group] == [before[0][-2:], *before[1:]]
+
+
+def test_keep_zero_also_purges_the_current_file(group):
+    run(group[0], "INSERT INTO purged.t VALUES ()")
+    current = names(group[0])[-1]
+    eventually(lambda: len({run(server, "SELECT @@gtid_executed")[0] for server in group}) == 1)
+    purge()
+    assert current not in names(group[0]) and [len(names(server)) for server in group] == [1, 1, 1]
+
+
+def test_lagging_member_keeps_what_it_lacks(group):
+    with closing(group[2].connect()) as blocker:
+        query(blocker, "LOCK TABLES purged.t READ")
+        needed = names(group[0])[-1]
+        write_files(group[:2], 2)
+        assert "demo-2 lacks 2 transactions" in purge().plan
+        assert names(group[0])[0] == needed
+
+
+@pytest.mark.parametrize(
+    ("spec", "absent"),
+    [({"instances": 4}, "demo-3"), ({"readReplicas": [{"name": "reports", "instances": 1}]}, "demo-reports-0")],
+)
+def test_absent_server_keeps_everything_until_that_is_accepted(group, kube, spec, absent):
+    kube.patch_cluster("demo", {"spec": spec})
+    held = purge()
+    assert held.freed_bytes == 0 and f"{absent} does not respond" in held.plan and "accept=unreachable" in held.plan
+    assert f"accepted: {absent}" in purge(accept="unreachable").plan and len(names(group[0])) == 1
+
+
+def test_backup_lock_is_named_and_does_not_stop_other_members(group, monkeypatch):
+    monkeypatch.setenv("TIPHYS_WORKFLOW", "backup-abc")
+    before = names(group[1])
+    with closing(group[1].connect()) as backup:
+        query(backup, "LOCK INSTANCE FOR BACKUP")
+        with pytest.raises(StepError, match="demo-1: run backup-abc holds the backup lock") as raised:
+            purge(timeout_seconds=1)
+    assert names(group[1]) == before and len(names(group[0])) == 1 and raised.value.outputs.freed_bytes
+
+
+def test_file_in_use_is_a_failure_although_the_server_only_warns(group):
+    used = names(group[0])[-1]
+    before = GtidSet.parse(run(group[0], "SELECT @@gtid_executed")[0][0])
+    # The transaction is larger than the socket buffers, so the dump thread stays in its file.
+    write_files(group, 1, size=16 << 20)
+    with follow(group[0].address, ROOT, before) as stream:
+        next(iter(stream.reader))
+        with pytest.raises(StepError, match=f"demo-0: .*{used} was not purged because it was being read"):
+            purge(timeout_seconds=1)
+    assert names(group[0])[0] == used
+
+
+def test_archive_keeps_what_it_lacks(group, kube, empty_bucket, monkeypatch):
+    kube.label("innodbclusters", "demo", {BINLOGS_LABEL: "on"})
+    monkeypatch.delenv("S3_BUCKET", raising=False)
+    with pytest.raises(Refused, match="the archive cannot be read"):
+        purge(accept="unreachable")
+    monkeypatch.setattr(Bucket, "from_environment", lambda: empty_bucket)
+    monkeypatch.setattr(Bucket, "close", lambda _: None)
+    assert purge().freed_bytes == 0
+
+    archived = Archived(group, empty_bucket)
+    write_files(group, 1)
+    history = history_of(kube.cluster("demo"), GROUP, ROOT.user)
+    archived.archive = open_history(empty_bucket, history, read_logs(archived.addresses, ROOT))
+    needed = names(group[0])[-1]
+    write_files(group, 2)
+    assert "the archive lacks 2 transactions" in purge().plan and names(group[0])[0] == needed
+    archived.catch_up()
+    purge()
+    assert len(names(group[0])) == 1 and not archived.archive.extent().last.gaps
+
+
+def test_truncated_file_gives_the_same_plan_and_is_an_error_for_a_reader(group, kube):
+    def first_member():
+        return survey(kube, kube.cluster("demo"), ROOT).members[0]
+
+    member = first_member()
+    assert member.volume.headers() == {file.name: (file.previous, file.header_bytes) for file in member.files}
+    entry, file = member.listing.entries[-2], member.files[-2]
+    member.volume.truncate(entry, file.header_bytes)
+    after = first_member()
+    assert after.listing.entries[-2].modified == entry.modified and after.files[-2].previous == file.previous
+    assert after.files[-2].size < file.size
+    with pytest.raises(SourceLost, match="truncated"), follow(group[0].address, ROOT, file.previous, False) as stream:
+        list(stream.reader)
+    purge()
+    assert len(names(group[0])) == 1
