@@ -11,12 +11,14 @@ from contextlib import ExitStack, closing
 import mysql_group
 import pytest
 from group_cluster import run
+from keyring_help import with_keyring
 from mysql_group import ROOT, THREE, Server
 from platform_help import free_ports
 from purge_help import execute_here, make_members, names, purge, write_files
 from waiting import eventually
 
 from steps.backups.purging.survey import survey
+from steps.clients.mysql.binlog.stream import SourceLost, follow
 from steps.clients.mysql.connection import query
 from steps.cluster.client import Kube
 from steps.core.errors import StepError
@@ -107,8 +109,23 @@ def restart_after_truncation(servers, kube, _pool):
     print(purge().summary)
 
 
+def encrypted_files(servers, kube, _pool):
+    """The headers can be read only through SQL, and a truncated file must keep its encryption header."""
+    run(servers[0], "SET GLOBAL binlog_encryption = ON")
+    write_files(servers, 3, FILE_BYTES)
+    purge()
+    write_files(servers, 3, FILE_BYTES)
+    member = survey(kube, kube.cluster("demo"), ROOT).members[0]
+    member.volume.truncate(member.listing.entries[0], member.files[0].header_bytes)
+    with pytest.raises(SourceLost), follow(servers[0].address, ROOT, member.files[0].previous, False) as stream:
+        next(stream.reader.transactions())
+    fill(servers[0].folder / "data")
+    print(purge().summary)
+
+
 @pytest.mark.parametrize(
-    ("small", "story"), [(0, blocked_primary), (1, blocked_secondary), (1, restart_after_truncation)]
+    ("small", "story"),
+    [(0, blocked_primary), (1, blocked_secondary), (1, restart_after_truncation), (0, encrypted_files)],
 )
 def test_full_member_recovers(small, story, request, tmp_path, monkeypatch):
     if INSIDE not in os.environ:
@@ -120,6 +137,10 @@ def test_full_member_recovers(small, story, request, tmp_path, monkeypatch):
         return
     kube = request.getfixturevalue("kube")
     monkeypatch.setattr(Kube, "execute", execute_here)
+    if story is encrypted_files:
+        (tmp_path / "bin").mkdir()
+        installation = with_keyring(mysql_group.mysql_packages.find(), tmp_path / "bin")
+        monkeypatch.setattr(mysql_group.mysql_packages, "find", lambda: installation)
     with ThreadPoolExecutor() as pool, ExitStack() as stack:
         servers = start_group(tmp_path, small, stack)
         make_members(kube, servers)

@@ -18,6 +18,8 @@ MIN_FREE_BYTES = 4 << 20
 
 PURGE writes two small files before it deletes anything. If it cannot, it waits while holding the lock of the index.
 """
+INDEX_BYTES = 128 << 10
+"""Free space without which PURGE is never started."""
 PURGE_SECONDS = 20
 _BACKUP_LOCK_SQL = f"""
 SELECT processlist_id, (SELECT attr_value FROM performance_schema.session_connect_attrs a
@@ -52,8 +54,11 @@ class Purge:
         for _ in poll_until(deadline, interval=1):
             try:
                 obstacle = self._attempt(files, rotate)
+            except Temporary as error:
+                cause = " ".join(str(error).split())
+                obstacle = f"no response; a write that found the disk full is retried only once a minute ({cause})"
             except StepError as error:
-                obstacle = " ".join(str(error).split())
+                obstacle = str(error)
             if obstacle and obstacle != self.obstacle:
                 log("binlog-purge-delayed", pod=self.server.pod, reason=obstacle)
             self.obstacle = obstacle
@@ -84,7 +89,7 @@ class Purge:
                     self.volume.truncate(entry, planned[entry.name].header_bytes)
                     log("binlog-truncated", pod=self.server.pod, file=entry.name)
                     self.listing = self.volume.listing()
-                if not self.listing.free_bytes:
+                if self.listing.free_bytes < INDEX_BYTES:
                     return "the disk has no space for a new index"
                 query(connection, "PURGE BINARY LOGS TO %s", [first_kept])
                 # A file that a reader has open stops the purge with only a warning.
@@ -95,16 +100,13 @@ class Purge:
         return self._verify(planned, warnings, rotate)
 
     def _verify(self, planned: Collection[str], warnings: Sequence[str], rotate: bool) -> str:
-        try:
-            with self.server.session() as connection:
-                names = [row[0] for row in query(connection, "SHOW BINARY LOGS")]
-                if names[0] in planned:
-                    return " ".join(warnings) or f"SHOW BINARY LOGS still lists {names[0]}"
-                # The server aborts if it cannot create the next file.
-                if rotate and not self.is_full:
-                    query(connection, "FLUSH LOCAL BINARY LOGS")
-        except Temporary:
-            return "SHOW BINARY LOGS does not respond. A write that found the disk full retries only once a minute"
+        with self.server.session() as connection:
+            oldest = query(connection, "SHOW BINARY LOGS")[0][0]
+            if oldest in planned:
+                return " ".join(warnings) or f"SHOW BINARY LOGS still lists {oldest}"
+            # The server aborts if it cannot create the next file.
+            if rotate and not self.is_full:
+                query(connection, "FLUSH LOCAL BINARY LOGS")
         return ""
 
 

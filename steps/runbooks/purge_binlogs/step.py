@@ -86,7 +86,7 @@ def purge_binlogs(
         unblocked = {pod: purge for pod, purge in purges.items() if not purge.obstacle}
         _purge_all(unblocked, plans, deadline, may_rotate=False)
 
-    summary = [line for pod, purge in purges.items() for line in wrapped(_result(purge, plans[pod]))]
+    summary = [line for pod, purge in purges.items() for line in _result(purge, plans[pod])]
     outputs = PurgeBinlogsOutputs(plan, "\n".join(summary), sum(purge.bytes_purged for purge in purges.values()))
     if problems := _problems(cluster, state, purges):
         raise StepError(f"The purge is incomplete. {'. '.join(problems)}.", outputs)
@@ -143,14 +143,14 @@ def describe(state: Survey, plans: Mapping[str, MemberPlan], accepted: Collectio
     return lines
 
 
-def _result(purge: Purge, plan: MemberPlan) -> str:
+def _result(purge: Purge, plan: MemberPlan) -> list[str]:
     before = purge.server.listing or purge.listing
     hold = plan.holds[0]
-    return (
+    return [
         f"{purge.server.pod}: purged {counted(purge.files_purged, 'file')} ({format_bytes(purge.bytes_purged)}); "
-        f"free space went from {format_bytes(before.free_bytes)} to {format_bytes(purge.listing.free_bytes)}; "
-        f"kept {format_bytes(hold.size)}: {hold.reason}"
-    )
+        f"free space went from {format_bytes(before.free_bytes)} to {format_bytes(purge.listing.free_bytes)}",
+        *wrapped(f"kept {format_bytes(hold.size)}: {hold.reason}", "  ", indent=4),
+    ]
 
 
 def _problems(cluster: str, state: Survey, purges: Mapping[str, Purge]) -> list[str]:
