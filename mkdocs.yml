@@ -78,6 +78,7 @@ nav:
       - operations.md
       - gitops.md
       - check-cluster.md
+      - purge-binlogs.md
       - fleet.md
       - incident-report.md
       - notifications.md

@@ -41,6 +41,7 @@ resources:
   - workflows/node-drain-drill.yaml
   - workflows/notify-test.yaml
   - workflows/prune-backups.yaml
+  - workflows/purge-binlogs.yaml
   - workflows/reap-once.yaml
   - workflows/reap.yaml
   - workflows/rebuild-member.yaml

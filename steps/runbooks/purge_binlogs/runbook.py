@@ -2,7 +2,9 @@
 
 from steps.core.runbook import PREFLIGHT, REPAIR, REPAIR_PRIORITY, Declaration
 
-RUNBOOK = Declaration(name="purge-binlogs", lock=REPAIR, limited=False, priority=REPAIR_PRIORITY, dry_run=PREFLIGHT)
+RUNBOOK = Declaration(
+    name="purge-binlogs", lock=REPAIR, limited=False, priority=REPAIR_PRIORITY, changes=("data",), dry_run=PREFLIGHT
+)
 
 STEPS = {
     "purge-binlogs": (
