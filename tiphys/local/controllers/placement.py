@@ -9,9 +9,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from decimal import Decimal
 from typing import Any
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.quantities import amount
+from steps.cluster.spec.source import lookup
 from tiphys.local.api.label_selectors import requirement_met, selects
 from tiphys.local.api.objects import condition, controller_of, is_deleted, is_finished, labels
 
@@ -100,7 +103,20 @@ def _refusal(pod: Object, node: Object, nodes: Sequence[Object], running: Sequen
     node_pods = [other for other in running if other["spec"]["nodeName"] == node["metadata"]["name"]]
     if len(node_pods) >= int((node.get("status") or {}).get("allocatable", {}).get("pods", 110)):
         return "Too many pods"
+    for name in ("cpu", "memory"):
+        allocatable = (node.get("status") or {}).get("allocatable", {}).get(name)
+        if allocatable and _requested(pod, name) > amount(allocatable):
+            return f"Insufficient {name}"
     return _affinity_refusal(pod, node, nodes, running)
+
+
+def _requested(pod: Object, name: str) -> Decimal:
+    """Return a pod's request for a resource.
+
+    The requests of other pods are not subtracted from a node's capacity, because all nodes share one small machine.
+    """
+    requests = [lookup(each, "resources", "requests", name) for each in pod["spec"].get("containers") or []]
+    return sum(map(amount, requests), Decimal(0))
 
 
 def _node_matches(pod: Object, node: Object) -> bool:

@@ -16,6 +16,7 @@ from tiphys.local.api.errors import ApiError
 from tiphys.local.kubelet import probes
 from tiphys.local.kubelet.commands import run_command
 from tiphys.local.kubelet.lifecycle import should_restart
+from tiphys.local.kubelet.memory import enforce_limit
 from tiphys.local.kubelet.records import ContainerRecord
 from tiphys.local.kubelet.runtime import ContainerProcess, Exit, new_container_id
 from tiphys.local.kubelet.status import timestamp
@@ -220,16 +221,19 @@ class Container:
 
     async def _wait_for_exit(self) -> None:
         process = self._process
+        is_out_of_memory = False
         if process is None:
             exit_status = ContainerProcess.past_exit(self._base, self.record.container_id)
             process = ContainerProcess(self._base, self.record.container_id, 0, self.record.started_at)
         else:
+            if self._policy == "Always":
+                is_out_of_memory = await enforce_limit(process, self._spec)
             exit_status = await process.wait()
         if self._probes:
             self._probes.cancel()
         self._process = None
         await process.clean()
-        self.record.end(exit_status)
+        self.record.end(exit_status, "OOMKilled" if is_out_of_memory else "")
         self.started = False
         self.ready = self._init and exit_status.code == 0
         self.state = {"terminated": self.record.terminated}

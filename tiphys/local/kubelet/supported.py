@@ -1,6 +1,6 @@
 """Reject container fields that the local platform does not support, instead of ignoring them silently.
 
-Fields that are meaningless for a local process are ignored without an error: resources, securityContext,
+Fields that are meaningless for a local process are ignored without an error: CPU limits, securityContext,
 imagePullPolicy, ports (except their names), terminationMessagePath, stdin and tty.
 """
 
