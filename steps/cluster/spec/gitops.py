@@ -126,6 +126,7 @@ def chart_values(spec: Mapping[str, Any]) -> dict[str, Any]:
         "routerInstances": (spec.get("router") or {}).get("instances") or None,
         "serverVersion": spec.get("version"),
         "serverConfig": {"mycnf": spec["mycnf"]} if "mycnf" in spec else None,
+        "podSpec": spec.get("podSpec"),
     }
     return {name: value for name, value in values.items() if value is not None}
 

@@ -17,6 +17,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.changes.down_members import suspend_rollback, wait_for_members
 from steps.cluster.changes.restart import restart
 from steps.cluster.changes.restart_plan import SERVER_CONTAINER, SPARED, Method, RestartOptions, server_instance
+from steps.cluster.changes.revisions import REVISION_LABEL
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.cluster_lock import ClusterLock, read_annotation
@@ -38,7 +39,6 @@ OPERATOR_SECONDS = 120.0
 MEMBER_SECONDS = 720.0
 """Time allowed for a member to rejoin the group after its pod was recreated."""
 ROUTERS_SECONDS = 300.0
-REVISION_LABEL = "controller-revision-hash"
 
 
 class RollbackNotPossible(Refused):

@@ -1,0 +1,140 @@
+"""Applies a change of resources in a safe order, and watches for pods that cannot run with it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+
+from steps.clients.kube.api import Object
+from steps.clients.kube.pods import name_of, why_not_ready
+from steps.clients.mysql.connection import Credentials
+from steps.clients.mysql.option_file import has_value
+from steps.cluster.changes.restart import RestartEvent, restart
+from steps.cluster.changes.restart_plan import SERVER_CONTAINER, RestartOptions
+from steps.cluster.changes.revisions import outdated_identities, update_revision
+from steps.cluster.client import Kube
+from steps.cluster.config import stored
+from steps.cluster.locks.record import ClusterLock
+from steps.cluster.operator.images import pause_updates, resume_updates
+from steps.cluster.operator.resources import server_resources, template_resources, write_resources
+from steps.cluster.spec.source import lookup
+from steps.cluster.waiting import read_cluster
+from steps.core.errors import StepError, VerdictAborted
+from steps.core.log import log
+from steps.runbooks.set_resources.buffer_pool import POOL, Pool, config_with_pool, resize_members
+from steps.runbooks.set_resources.plan import Change
+from steps.runbooks.set_resources.sizes import differences
+from steps.runbooks.set_resources.survey import read_servers
+
+
+def pod_failure(pod: Object, since: datetime, pending_seconds: float, now: datetime) -> str:
+    """Return why a pod cannot run with its resources, or "". A kill before `since` is ignored."""
+    for container in lookup(pod, "status", "containerStatuses") or []:
+        for state in ("state", "lastState"):
+            ended = lookup(container, state, "terminated") or {}
+            is_killed = container["name"] == SERVER_CONTAINER and ended.get("reason") == "OOMKilled"
+            if is_killed and datetime.fromisoformat(ended["finishedAt"]) >= since:
+                return f"{name_of(pod)} was killed for lack of memory (OOMKilled). Set more memory or a smaller pool."
+    age = (now - datetime.fromisoformat(pod["metadata"]["creationTimestamp"])).total_seconds()
+    if not pod["spec"].get("nodeName") and age > pending_seconds:
+        return (
+            f"{name_of(pod)} stayed Pending for {pending_seconds:.0f} s and {why_not_ready(pod).rstrip('.')}. Request "
+            "less, or add a larger node."
+        )
+    return ""
+
+
+@dataclass
+class Rollout:
+    """One attempt to apply a change. It skips what an earlier attempt has done.
+
+    Attributes:
+        lock: The cluster lock, which the caller holds.
+        on_progress: Called for each restart and switchover.
+        stop_reason: Polled during the run. A non-empty result stops it.
+    """
+
+    kube: Kube
+    cluster: str
+    credentials: Credentials
+    lock: ClusterLock
+    change: Change
+    options: RestartOptions
+    pending_seconds: int
+    on_progress: Callable[[RestartEvent], None]
+    stop_reason: Callable[[], str]
+
+    def run(self) -> None:
+        """Apply and verify the change. Nothing is rolled back here."""
+        self._check()
+        resources = self.change.resources
+        if resources is not None:
+            is_written = not differences(template_resources(self.kube.get("statefulsets", self.cluster)), resources)
+            if self.change.shrinks and not is_written:
+                self._resize(shrink_only=True)
+            if self.change.restarts:
+                pause_updates(self.kube, self.cluster)
+            write_resources(self.kube, self.cluster, spec=resources, template=resources)
+            log("resources-stored", cluster=self.cluster, resources=resources)
+        # If no pod is outdated, this only waits for a member that an interrupted attempt left restarting.
+        identities = outdated_identities(self.kube, self.cluster, update_revision(self.kube, self.cluster))
+        restart(
+            self.kube,
+            self.cluster,
+            self.credentials,
+            replace(self.options, original_identities=identities, allow_outage=True),
+            workflow=self.lock.workflow,
+            on_progress=self.on_progress,
+            stop_reason=self._check_pods,
+        )
+        self._resize(shrink_only=False)
+        self._verify()
+        if self.change.restarts:
+            resume_updates(self.kube, self.cluster)
+
+    def _resize(self, *, shrink_only: bool) -> None:
+        size = self.change.pool
+        if size is None:
+            return
+        # Persist the size, because a restarted container still reads its pod's old copy of the ConfigMap.
+        pools = dict.fromkeys(self.change.old_pools, Pool(size, persisted=size))
+        topology = read_cluster(self.kube, self.cluster, self.credentials).topology
+        if not topology.is_whole:
+            raise StepError(f"The buffer pool was not resized, because the group is degraded: {topology.summary()}.")
+        resize_members(topology, self.credentials, pools, shrink_only=shrink_only, check=self._check)
+        current = stored.read(self.kube, self.cluster)
+        stored.write(self.kube, self.cluster, config_with_pool(current, size), [current])
+
+    def _check_pods(self) -> str:
+        """Raise StepError if a pod fails with the new resources. Otherwise return the reason to stop, if any."""
+        since = datetime.fromisoformat(self.lock.since)
+        for pod in self.kube.servers(self.cluster):
+            is_changed = not differences(server_resources(pod["spec"]), self.change.resources or {})
+            if is_changed and (failure := pod_failure(pod, since, self.pending_seconds, datetime.now(UTC))):
+                raise StepError(failure)
+        return self.stop_reason()
+
+    def _check(self) -> None:
+        if reason := self._check_pods():
+            raise VerdictAborted(f"Stopped: {reason}.")
+
+    def _verify(self) -> None:
+        """Raise StepError unless all members are ONLINE, and their pods and servers report the new values."""
+        self._check()
+        snapshot = read_cluster(self.kube, self.cluster, self.credentials)
+        if not snapshot.topology.is_whole:
+            raise StepError(f"The group is degraded after the change: {snapshot.topology.summary()}.")
+        missing = [
+            f"{name_of(pod)} {line}"
+            for pod in snapshot.servers
+            for line in differences(server_resources(pod["spec"]), self.change.resources or {})
+        ]
+        for server in read_servers(snapshot, self.credentials) if self.change.pool else ():
+            if not has_value(POOL, str(self.change.pool), server.settings):
+                missing.append(f"{server.pod} {POOL}: {server.settings[POOL]} -> {self.change.pool}")
+        if missing:
+            raise StepError(
+                f"These changes did not take effect: {'; '.join(missing)}. Check whether an admission webhook or "
+                "another client changes the servers."
+            )

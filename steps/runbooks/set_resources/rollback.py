@@ -1,0 +1,91 @@
+"""Rolls back a change of resources. The rollback is idempotent, and needs only the state in the cluster lock."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from steps.clients.kube.errors import Conflict, NotFound
+from steps.clients.kube.pods import is_ready, is_terminating, name_of
+from steps.cluster.changes.down_members import suspend_rollback, wait_for_members
+from steps.cluster.changes.restart import RestartEvent, restart
+from steps.cluster.changes.restart_plan import START_SECONDS, RestartOptions, server_instance
+from steps.cluster.changes.revisions import outdated_identities, outdated_pods, update_revision
+from steps.cluster.client import Kube
+from steps.cluster.config import stored
+from steps.cluster.credentials import root_credentials
+from steps.cluster.locks.record import ClusterLock, read_annotation, rebuild_advice
+from steps.cluster.operator.images import pause_updates, resume_updates
+from steps.cluster.operator.resources import write_resources
+from steps.cluster.waiting import ClusterSnapshot, read_cluster
+from steps.core.log import log
+from steps.runbooks.set_resources.buffer_pool import config_with_old_pool, resize_members
+from steps.runbooks.set_resources.plan import Change
+
+
+def rollback_from_lock(kube: Kube, cluster: str, lock: ClusterLock) -> None:
+    """Roll back an interrupted run, unless it never acquired the lock. The exit handler and `reap` call this."""
+    resource = kube.find_cluster(cluster)
+    if resource is not None and not resource.is_being_deleted and read_annotation(resource) == lock:
+        log("change-undone", what=roll_back(kube, cluster, lock))
+
+
+def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> str:
+    """Restore the resources and the buffer pools, and return a sentence that describes the result.
+
+    A running member is stopped only while all members are ONLINE.
+
+    Raises:
+        StepError: The rollback is incomplete, for example because a member stays down.
+    """
+    change = Change.of(lock.previous_state)
+    credentials = root_credentials(kube, kube.cluster(cluster))
+
+    def restore_pools(*, shrink_only: bool) -> None:
+        if change.pool is not None:
+            topology = read_cluster(kube, cluster, credentials).topology
+            resize_members(topology, credentials, change.old_pools, shrink_only=shrink_only)
+
+    # A new pod must never get the larger pool together with the smaller memory.
+    if not change.shrinks:
+        _restore_config(kube, cluster, change)
+        restore_pools(shrink_only=True)
+    if change.restarts:
+        pause_updates(kube, cluster)
+    if change.resources is not None:
+        write_resources(kube, cluster, spec=change.old_spec, template=change.old_template)
+    _restore_config(kube, cluster, change)
+    revision = update_revision(kube, cluster)
+    down = wait_for_members(
+        kube, cluster, credentials, START_SECONDS, lambda snapshot: _delete_failed(kube, snapshot, revision)
+    )
+    if down:
+        left = [f"pod {name_of(pod)} must be replaced" for pod in outdated_pods(kube.servers(cluster), revision)]
+        left += [] if change.pool is None else ["the size of the buffer pool must be restored"]
+        if left:
+            raise suspend_rollback(kube, cluster, lock.workflow, down, left)
+    else:
+        restore_pools(shrink_only=True)
+        options = RestartOptions(original_identities=outdated_identities(kube, cluster, revision), allow_outage=True)
+        restart(kube, cluster, credentials, options, workflow=lock.workflow, on_progress=RestartEvent.write_log)
+        restore_pools(shrink_only=False)
+    if change.restarts:
+        resume_updates(kube, cluster)
+    return f"The change was rolled back. {rebuild_advice(cluster, down) if down else 'All members are ONLINE.'}"
+
+
+def _restore_config(kube: Kube, cluster: str, change: Change) -> None:
+    if change.pool is not None:
+        current = stored.read(kube, cluster)
+        stored.write(kube, cluster, config_with_old_pool(current, change.old_files), [current])
+
+
+def _delete_failed(kube: Kube, snapshot: ClusterSnapshot, revision: str) -> bool:
+    """Delete a pod that has the new resources and whose member is already down. Return whether there was one."""
+    online = {member.pod for member in snapshot.topology.members if member.state == "ONLINE"}
+    for pod in outdated_pods(snapshot.servers, revision):
+        if not (name_of(pod) in online or is_ready(pod) or is_terminating(pod)):
+            with suppress(NotFound, Conflict):
+                kube.delete("pods", name_of(pod), uid=server_instance(pod).uid)
+                log("pod-deleted", pod=name_of(pod), why="it does not run with the new resources")
+            return True
+    return False

@@ -1,0 +1,88 @@
+"""Reads a cluster's resources and buffer pools, and plans the change, before set-resources changes anything."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from steps.clients.kube.pods import name_of
+from steps.clients.kube.quantities import amount
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.cluster.changes.election import election_weights
+from steps.cluster.changes.restart_plan import RestartOptions, plan, server_instance, too_few_servers
+from steps.cluster.changes.revisions import outdated_pods, update_revision
+from steps.cluster.client import Kube
+from steps.cluster.config import stored
+from steps.cluster.health.read_servers import read_server
+from steps.cluster.health.servers import Server
+from steps.cluster.operator.resources import server_resources, spec_resources, template_resources
+from steps.cluster.spec.source import lookup
+from steps.cluster.topology import server_addresses
+from steps.cluster.waiting import ClusterSnapshot
+from steps.runbooks.set_resources.plan import Change, memory_warnings, pool_of, pool_refusals, rounded_pool
+from steps.runbooks.set_resources.quota import quota_refusals, read_quotas
+from steps.runbooks.set_resources.sizes import differences, format_amount, resized
+
+
+@dataclass(frozen=True)
+class Request:
+    """The requested amounts. None keeps the current value. `pool` is in bytes."""
+
+    cpu: str | None
+    memory: str | None
+    pool: int | None
+
+
+@dataclass(frozen=True)
+class Survey:
+    change: Change
+    steps: list[str]
+    refusals: list[str]
+    warnings: list[str]
+
+
+def read_servers(snapshot: ClusterSnapshot, credentials: Credentials) -> list[Server]:
+    """Read the variables of every server. Raise Temporary if one does not respond."""
+    servers = []
+    for pod, address in server_addresses(snapshot.servers).items():
+        with session(address, SERVER_PORT, credentials, what=pod) as connection:
+            servers.append(read_server(connection, pod))
+    return servers
+
+
+def survey(
+    kube: Kube, snapshot: ClusterSnapshot, credentials: Credentials, request: Request, options: RestartOptions
+) -> Survey:
+    """Plan the change for a cluster whose members are all ONLINE."""
+    cluster, topology = snapshot.cluster.name, snapshot.topology
+    servers = read_servers(snapshot, credentials)
+    template = template_resources(kube.get("statefulsets", cluster))
+    running = server_resources(snapshot.servers[0]["spec"])
+    change = Change(
+        old_spec=spec_resources(snapshot.cluster),
+        old_template=template,
+        old_files=stored.read(kube, cluster),
+        old_pools={server.pod: pool_of(server) for server in servers},
+        resources=resized(template, running, request.cpu, request.memory) if request.cpu or request.memory else None,
+        pool=None if request.pool is None else rounded_pool(request.pool, servers),
+    )
+    limit = int(amount(request.memory or lookup(running, "limits", "memory")))
+    refusals = pool_refusals(change, limit, servers) if request.memory or request.pool else []
+    warnings = memory_warnings(change, limit, servers)
+    if outdated := outdated_pods(snapshot.servers, update_revision(kube, cluster)):
+        refusals.append(
+            f"the StatefulSet's pod template has changes that {', '.join(map(name_of, outdated))} did not get yet: "
+            "run rolling-restart first"
+        )
+    if change.restarts:
+        refusals += [] if options.allow_outage else too_few_servers(topology.expected)
+        refusals += snapshot.cluster_set.switch_refusals(cluster)
+        refusals += quota_refusals(read_quotas(kube), len(servers), running, change.resources or {})
+    if change.pool and change.pool != request.pool:
+        warnings.append(f"the buffer pool is rounded up to {format_amount('memory', change.pool)}, in whole chunks.")
+    if request.pool and not limit:
+        warnings.append("the servers have no memory limit, so the pool was not checked against one. Set memory.")
+    if change.resources and differences(template, change.old_spec) and differences(change.resources, change.old_spec):
+        warnings.append("spec.podSpec has resources that the operator never applied. They are overwritten.")
+    instances = [server_instance(pod) for pod in snapshot.servers]
+    restarts = plan(instances, topology, election_weights(topology, credentials), options)
+    return Survey(change, change.steps(restarts.steps()), refusals, warnings)

@@ -1,0 +1,39 @@
+"""Changes the CPU, the memory and the buffer pool of a cluster's servers."""
+
+from __future__ import annotations
+
+from hera.workflows import Steps, WorkflowTemplate
+
+from steps.runbooks.set_resources.runbook import RUNBOOK
+from steps.runbooks.set_resources.step import set_resources
+from steps.runs.rollback.step import drill_undo
+from workflows.pack import call, container, runbook, workflow_parameters
+from workflows.sizes import MEASURING
+
+DESCRIPTION = """\
+Changes the CPU, the memory and the InnoDB buffer pool of every server. For new CPU or memory, the pods are replaced one
+at a time, starting with the secondaries, with one switchover. The buffer pool is resized online: it shrinks before the
+pods are replaced, and grows afterwards.
+
+The run refuses a pool that does not fit the memory, and resources that exceed a ResourceQuota. If a pod stays Pending
+or is killed for lack of memory, all changes are rolled back. `dry-run` shows the plan.
+
+In a cluster of one or two servers, a restart needs `allow-outage`.
+"""
+
+
+def build() -> WorkflowTemplate:
+    """Return the `set-resources` template. Its exit handler rolls back an interrupted change."""
+    with runbook(
+        "set-resources",
+        title="Set resources",
+        summary="Changes CPU, memory and the buffer pool.",
+        description=DESCRIPTION,
+        parameters=workflow_parameters([set_resources]),
+        on_exit="afterwards",
+    ) as template:
+        container(set_resources, size=MEASURING)
+        undo = container(drill_undo, timeout=f"{RUNBOOK.rollback_seconds // 60}m")
+        with Steps(name="afterwards"):
+            call(drill_undo, undo, values={"keep-ledger": "false"})
+    return template
