@@ -63,7 +63,7 @@ class Change:
 
     @property
     def is_empty(self) -> bool:
-        is_stored = self.files == self.old_files and self.resources in (None, self.old_spec)
+        is_stored = self.files == self.old_files and not differences(self.old_spec, self.resources or {})
         return is_stored and not self.restarts and not self.resizes
 
     def lines(self) -> list[str]:

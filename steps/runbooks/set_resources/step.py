@@ -40,7 +40,7 @@ from steps.runs.measured import MeasuredRun, measured_output
 
 FAILURE = "failure"
 """Key in the lock's state for the error that started a rollback. A retry then continues the rollback."""
-MEMORY = Text("an amount of memory", "A-Za-z0-9.", 20, first="0-9", form="size", example="4Gi")
+MEMORY = Text("an amount of memory", "0-9.kKMGTPi", 20, first="0-9", form="size", example="4Gi")
 
 
 @dataclass(frozen=True)
@@ -183,8 +183,8 @@ def set_resources(
 def _parse_request(cpu: str | None, memory: str | None, pool: str | None) -> Request:
     if not (cpu or memory or pool):
         raise BadParameters("Nothing was requested. Set at least one of cpu, memory and buffer-pool.")
-    if memory and not amount(memory):
-        raise BadParameters(f"memory: {memory} is not more than 0. Write an amount such as 4Gi.")
+    if memory and not 0 < amount(memory) < 1 << 60:
+        raise BadParameters(f"memory: {memory} is out of range. Write an amount such as 4Gi.")
     return Request(parse_cpu(cpu) if cpu else None, memory or None, parse_pool(pool) if pool else None)
 
 

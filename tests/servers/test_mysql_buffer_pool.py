@@ -1,0 +1,60 @@
+"""Tests of resizing the buffer pools of a real group."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+from group_cluster import kube as kube  # Imported as a pytest fixture.
+from group_cluster import place as place  # Imported as a pytest fixture.
+from group_cluster import run
+from mysql_group import ROOT, Server
+
+from steps.cluster.client import Kube
+from steps.cluster.topology import read_topology
+from steps.core.errors import StepError
+from steps.runbooks.set_resources.buffer_pool import POOL, Pool, resize_members
+from steps.runbooks.set_resources.sizes import MIB
+
+PODS = ("demo-0", "demo-1", "demo-2")
+ALLOCATED = (
+    "SELECT ROUND(SUM(pool_size) * @@innodb_page_size / 1048576) FROM information_schema.innodb_buffer_pool_stats"
+)
+PERSISTED = f"SELECT variable_value FROM performance_schema.persisted_variables WHERE variable_name = '{POOL}'"
+
+
+def resize(kube: Kube, mebibytes: int, *, persist: bool = True, **options: object) -> None:
+    pool = Pool(mebibytes * MIB, mebibytes * MIB if persist else None)
+    resize_members(read_topology(kube, "demo"), ROOT, dict.fromkeys(PODS, pool), **options)
+
+
+def pools(group: list[Server]) -> list[tuple[int, list[int]]]:
+    """Return the allocated and the persisted mebibytes of each server, beginning with the primary."""
+    return [(run(each, ALLOCATED)[0][0], [int(row[0]) // MIB for row in run(each, PERSISTED)]) for each in group]
+
+
+@pytest.fixture(autouse=True)
+def original_size(kube: Kube, group: list[Server]) -> Iterator[None]:
+    yield
+    resize(kube, 128, persist=False)
+    assert pools(group) == [(128, [])] * 3
+
+
+def test_resize_has_finished_and_is_persisted_on_return(kube: Kube, group: list[Server]) -> None:
+    resize(kube, 384)
+    assert pools(group) == [(384, [384])] * 3
+    resize(kube, 256, shrink_only=True)
+    assert pools(group) == [(256, [256])] * 3
+    resize(kube, 512, shrink_only=True)
+    assert pools(group) == [(256, [256])] * 3
+
+
+def test_failure_on_a_secondary_spares_the_primary_and_persists_nothing(kube: Kube, group: list[Server]) -> None:
+    def check() -> None:
+        if any(run(server, f"SELECT @@{POOL}")[0][0] > 128 * MIB for server in group):
+            raise StepError("killed")
+
+    with pytest.raises(StepError, match="killed"):
+        resize(kube, 256, check=check)
+    found = pools(group)
+    assert found[0] == (128, []) and not any(persisted for _, persisted in found)
