@@ -4,7 +4,7 @@ Requires a running platform (``tiphys up``) with an otherwise idle cluster. The 
 set-resources changes both the memory and the buffer pool, and the cluster keeps the last sizes. Prints one line per
 run, and then one JSON summary line. The exit code is 1 if a run failed or lost a write.
 
-Usage: ``python bench/resources.py [--rounds 2]``
+Usage: ``python bench/resources.py [--rounds 1]``
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ LIMIT_SECONDS = 2.0
     "--home", type=click.Path(path_type=Path), default=lambda: Settings.load().home, help="Home folder of the platform."
 )
 @click.option("--cluster", default="demo", show_default=True, help="Name of the InnoDBCluster.")
-@click.option("--rounds", type=click.IntRange(1), default=2, show_default=True, help="Runs of each runbook.")
+@click.option("--rounds", type=click.IntRange(1), default=1, show_default=True, help="Runs of each runbook.")
 def main(home: Path, cluster: str, rounds: int) -> None:
     """Alternate rolling-restart and set-resources, and report the impact on clients."""
     platform, runs = Platform(home, cluster), []

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import ExitStack, closing
 
 import pytest
 from group_cluster import kube as kube  # Imported as a pytest fixture.
@@ -10,9 +11,11 @@ from group_cluster import place as place  # Imported as a pytest fixture.
 from group_cluster import run
 from mysql_group import ROOT, Server
 
+from steps.clients.mysql.connection import query
 from steps.cluster.client import Kube
 from steps.cluster.topology import read_topology
 from steps.core.errors import StepError
+from steps.runbooks.set_resources import buffer_pool
 from steps.runbooks.set_resources.buffer_pool import POOL, Pool, resize_members
 from steps.runbooks.set_resources.sizes import MIB
 
@@ -47,6 +50,21 @@ def test_resize_has_finished_and_is_persisted_on_return(kube: Kube, group: list[
     assert pools(group) == [(256, [256])] * 3
     resize(kube, 512, shrink_only=True)
     assert pools(group) == [(256, [256])] * 3
+
+
+def test_only_one_member_resizes_at_a_time(kube: Kube, group: list[Server], monkeypatch: pytest.MonkeyPatch) -> None:
+    codes = []
+    with ExitStack() as stack:
+        members = {pod: stack.enter_context(closing(each.connect())) for pod, each in zip(PODS, group, strict=True)}
+
+        def log(event: str, pod: str, **fields: object) -> None:
+            if event == "buffer-pool-resized":
+                codes.append(query(members[pod], "SHOW STATUS LIKE 'Innodb_buffer_pool_resize_status_code'")[0][1])
+
+        with monkeypatch.context() as patch:
+            patch.setattr(buffer_pool, "log", log)
+            resize(kube, 1024)
+    assert codes == ["0"] * 3
 
 
 def test_failure_on_a_secondary_spares_the_primary_and_persists_nothing(kube: Kube, group: list[Server]) -> None:

@@ -62,7 +62,10 @@ def resize_members(
                 query(connection, f"SET GLOBAL {POOL} = %s", [size])
                 if failure := _wait_for_resize(connection, member.pod, check):
                     raise StepError(f"{member.pod} could not resize its buffer pool: {failure} Check its log.")
-                log("buffer-pool-resized", pod=member.pod, before=current, now=size)
+                if query(connection, f"SELECT @@{POOL}")[0][0] == size:
+                    log("buffer-pool-resized", pod=member.pod, before=current, now=size)
+                else:  # A server with several pool instances ignores a size below 1 GiB.
+                    log("warning-given", message=f"{member.pod} keeps the size of its buffer pool until it restarts.")
             resized.append((member, size <= current or not shrink_only))
     for member, has_size in resized:
         check()
