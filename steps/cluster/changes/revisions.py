@@ -37,7 +37,7 @@ def outdated_pods(pods: Sequence[Object], revision: str) -> list[Object]:
 def outdated_identities(kube: Kube, cluster: str, revision: str) -> dict[str, str]:
     """Return the `original_identities` with which a rolling restart replaces only the outdated pods.
 
-    A pod that does not exist at the moment is spared, because it will be created from the current template.
+    A missing pod is spared, because it will be created from the current template.
     """
     spared = {pod_name(cluster, ordinal): SPARED for ordinal in range(kube.cluster(cluster).server_count)}
     return spared | {name_of(pod): server_instance(pod).uid for pod in outdated_pods(kube.servers(cluster), revision)}
