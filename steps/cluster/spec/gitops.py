@@ -127,6 +127,7 @@ def chart_values(spec: Mapping[str, Any]) -> dict[str, Any]:
         "datadirVolumeClaimTemplate": spec.get("datadirVolumeClaimTemplate"),
         "serverVersion": spec.get("version"),
         "serverConfig": {"mycnf": spec["mycnf"]} if "mycnf" in spec else None,
+        "podSpec": spec.get("podSpec"),
     }
     return {name: value for name, value in values.items() if value is not None}
 
