@@ -77,6 +77,7 @@ nav:
       - safety.md
       - operations.md
       - gitops.md
+      - resources.md
       - check-cluster.md
       - purge-binlogs.md
       - fleet.md

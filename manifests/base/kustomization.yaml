@@ -14,6 +14,7 @@ resources:
   - probe.yaml
   - roles-resize-storage.yaml
   - roles-rotate-credentials.yaml
+  - roles-set-resources.yaml
   - roles.yaml
   - service-accounts.yaml
   - settings.yaml
@@ -54,6 +55,7 @@ resources:
   - workflows/schedule-binlogs-once.yaml
   - workflows/schedule-binlogs.yaml
   - workflows/set-config.yaml
+  - workflows/set-resources.yaml
   - workflows/set-topology.yaml
   - workflows/start-for-clusters.yaml
   - workflows/start-game-days.yaml

@@ -30,7 +30,11 @@ RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, SCHEDULES, DRAINS, GAME_DAYS, CONFIG, UP
 )
 INCIDENTS = "tiphys-incidents"
 REBUILDS = "tiphys-rebuilds"
+SET_RESOURCES = "tiphys-resources"
 ACCOUNTS_BY_MODULE = {
+    "cluster/operator/resources.py": [SET_RESOURCES, REAP],
+    "cluster/changes/revisions.py": [SET_RESOURCES, REAP],
+    "runbooks/set_resources/rollback.py": [SET_RESOURCES, REAP],
     "backups/loading/primary.py": [RUNBOOKS, VERIFICATIONS, REAP],
     "runs/schedules/start.py": [SCHEDULES],
     "cluster/policy/protection.py": [RUNBOOKS, REBUILDS, UPGRADES, VERIFICATIONS, "tiphys-config", "tiphys-game-days"],
@@ -53,7 +57,6 @@ ACCOUNTS_BY_MODULE = {
     "cluster/health/read_kube.py": [RUNBOOKS],
     "backups/purging/volume.py": [RUNBOOKS],
     "cluster/operator/replicas.py": [RUNBOOKS],
-    "runbooks/purge_binlogs/step.py": [RUNBOOKS],
     "cluster/locks/journal.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, VERIFICATIONS, REBUILDS],
     "drills/faults/drain/fault.py": [DRAINS],
     "drills/faults/drain/spread.py": [DRAINS],
@@ -75,7 +78,7 @@ ACCOUNTS_BY_MODULE = {
     "cluster/locks/cluster_lock.py": [RUNBOOKS, VERIFICATIONS, REAP, CONFIG, UPGRADES, REBUILDS],
     "cluster/locks/hold.py": [RUNBOOKS, VERIFICATIONS, REAP, CONFIG, UPGRADES, REBUILDS],
     "cluster/locks/multi_primary.py": [RUNBOOKS, REAP],
-    "drills/workload/measure.py": [RUNBOOKS, UPGRADES],
+    "drills/workload/measure.py": [SET_RESOURCES, RUNBOOKS, UPGRADES],
     "drills/faults/partition.py": [RUNBOOKS, REAP],
     "runs/notify/settings.py": ["tiphys-notify", REAP],
     "runs/notify/state.py": ["tiphys-notify", REAP],
@@ -85,10 +88,10 @@ ACCOUNTS_BY_MODULE = {
     "drills/run.py": [RUNBOOKS],
     "drills/sampler.py": [RUNBOOKS],
     "drills/faults/fault.py": [RUNBOOKS],
-    "drills/workload/app_endpoint.py": [RUNBOOKS],
+    "drills/workload/app_endpoint.py": [SET_RESOURCES, RUNBOOKS],
     "drills/target.py": [RUNBOOKS],
     "runs/rollback/step.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS],
-    "drills/workload/verification.py": [RUNBOOKS, UPGRADES],
+    "drills/workload/verification.py": [SET_RESOURCES, RUNBOOKS, UPGRADES],
     "drills/stop_drills.py": [GAME_DAYS, REAP],
     "runs/inspection/triggers.py": [RUNBOOKS],
     "cluster/credentials.py": [
@@ -104,7 +107,7 @@ ACCOUNTS_BY_MODULE = {
     ],
     "cluster/tls.py": [RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, GAME_DAYS, CONFIG, UPGRADES, "tiphys-binlogs", REBUILDS],
     "cluster/spec/quota.py": [RUNBOOKS, VERIFICATIONS, "tiphys-clones"],
-    "cluster/changes/down_members.py": [CONFIG, UPGRADES, REAP],
+    "cluster/changes/down_members.py": [SET_RESOURCES, CONFIG, UPGRADES, REAP],
     "cluster/operator/old_server.py": [RUNBOOKS],
     "cluster/operator/old_volumes.py": [RUNBOOKS],
     "cluster/spec/references.py": [RUNBOOKS, VERIFICATIONS],
@@ -113,15 +116,15 @@ ACCOUNTS_BY_MODULE = {
     "backups/physical/seeding/requirements.py": [RUNBOOKS],
     "backups/physical/seeding/seed.py": ["tiphys-clones", VERIFICATIONS],
     "cluster/health/read_facts.py": [RUNBOOKS, GAME_DAYS, UPGRADES, INCIDENTS],
-    "cluster/changes/restart.py": ["tiphys-resizes", RUNBOOKS, CONFIG, REAP, UPGRADES],
-    "cluster/config/stored.py": [CONFIG, REAP],
+    "cluster/changes/restart.py": [SET_RESOURCES, "tiphys-resizes", RUNBOOKS, CONFIG, REAP, UPGRADES],
+    "cluster/config/stored.py": [SET_RESOURCES, CONFIG, REAP],
     "cluster/operator/rejection.py": [RUNBOOKS],
     "runbooks/set_config/restart.py": [CONFIG, REAP],
     "runbooks/set_config/rollback.py": [CONFIG, REAP],
     "cluster/topology.py": [RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, GAME_DAYS, CONFIG, UPGRADES],
     "runbooks/set_topology/rollback.py": [RUNBOOKS, REAP],
     "runbooks/upgrade_cluster/rollback.py": [UPGRADES, REAP],
-    "cluster/operator/images.py": [UPGRADES, REAP],
+    "cluster/operator/images.py": [SET_RESOURCES, UPGRADES, REAP],
     "cluster/waiting.py": [RUNBOOKS, INCIDENTS, VERIFICATIONS, GAME_DAYS, CONFIG, REAP, UPGRADES, REBUILDS],
 }
 """The ServiceAccounts under which each module's Kubernetes requests run.

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import math
-from typing import Any
 
+from steps.clients.kube.quantities import amount
 from steps.cluster.health.storage import quantity
 
 MIB, GIB = 1 << 20, 1 << 30
@@ -12,10 +12,7 @@ MIB, GIB = 1 << 20, 1 << 30
 
 def bytes_of(size: str) -> int:
     """Convert a quantity in any of Kubernetes' notations to bytes, rounding up. An empty string is 0."""
-    from kubernetes import utils
-
-    parse: Any = utils.parse_quantity  # The official client's helper has no type hints.
-    return int(math.ceil(parse(size or "0")))
+    return math.ceil(amount(size))
 
 
 def plain_size(size: str) -> str:

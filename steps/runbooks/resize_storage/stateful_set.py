@@ -14,6 +14,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, Forbidden, Invalid, NotFound
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.kube.retry import retry_on_conflict
+from steps.cluster.changes.revisions import REVISION_LABEL
 from steps.cluster.client import Kube
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.operator.data_volumes import claim_template, requested_size, size_in_spec, spec_with_size
@@ -54,7 +55,7 @@ def with_size(stateful_set: Object, size: str) -> Object:
 def is_outdated(pod: Object, stateful_set: Object) -> bool:
     """Return whether a pod would get a different pod template if it were created again."""
     latest = (stateful_set.get("status") or {}).get("updateRevision")
-    return bool(latest) and (pod["metadata"].get("labels") or {}).get("controller-revision-hash") != latest
+    return bool(latest) and (pod["metadata"].get("labels") or {}).get(REVISION_LABEL) != latest
 
 
 def held_by_partition(stateful_set: Object, pods: list[Object]) -> list[str]:

@@ -1,0 +1,639 @@
+# Rendered by `tiphys render` from the source of manifests/base; do not change this file.
+apiVersion: argoproj.io/v1alpha1
+kind: WorkflowTemplate
+metadata:
+  name: set-resources
+  annotations:
+    tiphys.dev/about: |
+      Changes the CPU, the memory and the InnoDB buffer pool of every server. For new CPU or memory, the pods are replaced one
+      at a time, starting with the secondaries, with one switchover. The buffer pool is resized online: it shrinks before the
+      pods are replaced, and grows afterwards.
+
+      The run refuses a pool that does not fit the memory, and resources that exceed a ResourceQuota. If a pod stays Pending
+      or is killed for lack of memory, all changes are rolled back. `dry-run` shows the plan.
+
+      In a cluster of one or two servers, a restart needs `allow-outage`.
+    workflows.argoproj.io/description: Changes CPU, memory and the buffer pool.
+    workflows.argoproj.io/title: Set resources
+  labels:
+    app.kubernetes.io/part-of: tiphys
+  namespace: '@NAMESPACE@'
+spec:
+  activeDeadlineSeconds: 315360000
+  arguments:
+    parameters:
+      - name: cluster
+        description: Name of the InnoDBCluster.
+      - name: cpu
+        description: CPU request of each server, such as 2 or 500m. An existing limit gets the same value if it was equal to the request or would be below it. If empty, the CPU is unchanged.
+        value: ''
+      - name: memory
+        description: Memory request and limit of each server, such as 4Gi. If empty, the memory is unchanged.
+        value: ''
+      - name: buffer-pool
+        description: Size of InnoDB's buffer pool, such as 3G. As in MySQL, G means Gi. If empty, the pool is unchanged.
+        value: ''
+      - name: pending-timeout-seconds
+        description: Seconds that a new pod may wait for a node before the change is rolled back.
+        value: "300"
+      - name: member-timeout-seconds
+        description: Timeout in seconds for one member to shut down, start and catch up. 0 means the pod's grace period plus 600 s.
+        value: "0"
+      - name: measure
+        description: Run test clients that write through the Router, to measure write downtime and detect lost writes.
+        enum:
+          - "true"
+          - "false"
+        value: "true"
+      - name: allow-outage
+        description: Allow restarts in a cluster of one or two servers. With one server, the database is down during the restart. With two, it is down if either server fails during a restart. Cannot be set through a webhook.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+      - name: dry-run
+        description: Show the plan without changing anything. Fails if the real run would be refused.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+  artifactGC:
+    strategy: Never
+  entrypoint: set-resources-gate
+  metrics:
+    prometheus:
+      - name: tiphys_runs_total
+        counter:
+          value: "1"
+        help: Runs that came to an end.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: set-resources
+          - key: phase
+            value: '{{status}}'
+      - name: tiphys_run_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the last run with this phase, as a Unix timestamp.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: set-resources
+          - key: phase
+            value: '{{status}}'
+  onExit: afterwards
+  podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+  securityContext:
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  serviceAccountName: tiphys-resources
+  synchronization:
+    mutexes:
+      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+  templates:
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: measuring
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: set-resources
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--buffer-pool={{inputs.parameters.buffer-pool}}"
+          - "--pending-timeout-seconds={{inputs.parameters.pending-timeout-seconds}}"
+          - "--member-timeout-seconds={{inputs.parameters.member-timeout-seconds}}"
+          - "--measure={{inputs.parameters.measure}}"
+          - "--allow-outage={{inputs.parameters.allow-outage}}"
+          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - set-resources
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "2"
+            memory: "2Gi"
+          requests:
+            cpu: "250m"
+            memory: "192Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: cpu
+          - name: memory
+          - name: buffer-pool
+          - name: pending-timeout-seconds
+          - name: member-timeout-seconds
+          - name: measure
+          - name: allow-outage
+          - name: dry-run
+          - name: can-ask
+            value: "false"
+      outputs:
+        parameters:
+          - name: summary
+            description: Summary of the change or the dry run, with any warnings.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+          - name: restarted
+            description: Pods that the last attempt restarted, separated by commas.
+            globalName: restarted
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/restarted
+          - name: write-downtime-seconds
+            description: Longest time without an acknowledged write, in seconds. Empty if it was not measured.
+            globalName: write-downtime-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/write-downtime-seconds
+          - name: lost-writes
+            description: Number of acknowledged writes that are missing on a member. Empty if it was not measured.
+            globalName: lost-writes
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/lost-writes
+          - name: in-doubt-writes
+            description: Number of writes whose outcome is unknown to the client.
+            globalName: in-doubt-writes
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/in-doubt-writes
+          - name: git-change
+            description: The change to make in Git if Argo CD, Flux or Helm manages the cluster. Otherwise empty.
+            globalName: git-change
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/git-change
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-undo
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - drill-undo
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: keep-ledger
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "60m"
+    - name: afterwards
+      steps:
+        - - name: drill-undo
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: keep-ledger
+                  value: "false"
+            template: drill-undo
+        - - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+            when: '{{workflow.status}} != Succeeded'
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--approve={{inputs.parameters.approve}}"
+        command:
+          - step
+          - drill-approval
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      timeout: "1m"
+    - name: approval-form
+      inputs:
+        parameters:
+          - name: approve
+            default: "NO"
+            description: Run set-resources on this protected cluster, with the parameters of this run?
+            enum:
+              - "YES"
+              - "NO"
+      outputs:
+        parameters:
+          - name: approve
+            valueFrom:
+              default: "NO"
+              supplied: {}
+      suspend:
+        duration: "2h"
+    - name: approval
+      outputs:
+        parameters:
+          - name: approved-at
+            description: Time of the approval, if the run needed one.
+            globalName: approved-at
+            valueFrom:
+              parameter: '{{steps.form.finishedAt}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: form
+            template: approval-form
+          - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+        - - name: answer
+            arguments:
+              parameters:
+                - name: approve
+                  value: '{{steps.form.outputs.parameters.approve}}'
+            template: drill-approval
+    - name: set-resources-gate
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: set-resources-gate-wait-for-repairs-lock
+        - - name: set-resources
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: buffer-pool
+                  value: '{{workflow.parameters.buffer-pool}}'
+                - name: pending-timeout-seconds
+                  value: '{{workflow.parameters.pending-timeout-seconds}}'
+                - name: member-timeout-seconds
+                  value: '{{workflow.parameters.member-timeout-seconds}}'
+                - name: measure
+                  value: '{{workflow.parameters.measure}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: can-ask
+                  value: "true"
+            template: set-resources-gate-set-resources-slot
+        - - name: approval
+            template: set-resources-gate-approved
+            when: '{{steps.set-resources.outputs.parameters.asks-approval}} == true'
+    - name: set-resources-gate-approved
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: request
+            template: approval
+        - - name: approved
+            template: set-resources-gate
+    - name: set-resources-gate-set-resources-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: cpu
+          - name: memory
+          - name: buffer-pool
+          - name: pending-timeout-seconds
+          - name: member-timeout-seconds
+          - name: measure
+          - name: allow-outage
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.set-resources.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: set-resources
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: cpu
+                  value: '{{inputs.parameters.cpu}}'
+                - name: memory
+                  value: '{{inputs.parameters.memory}}'
+                - name: buffer-pool
+                  value: '{{inputs.parameters.buffer-pool}}'
+                - name: pending-timeout-seconds
+                  value: '{{inputs.parameters.pending-timeout-seconds}}'
+                - name: member-timeout-seconds
+                  value: '{{inputs.parameters.member-timeout-seconds}}'
+                - name: measure
+                  value: '{{inputs.parameters.measure}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: set-resources
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: set-resources-gate-set-resources-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: cpu
+          - name: memory
+          - name: buffer-pool
+          - name: pending-timeout-seconds
+          - name: member-timeout-seconds
+          - name: measure
+          - name: allow-outage
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.set-resources.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: set-resources
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: cpu
+                  value: '{{inputs.parameters.cpu}}'
+                - name: memory
+                  value: '{{inputs.parameters.memory}}'
+                - name: buffer-pool
+                  value: '{{inputs.parameters.buffer-pool}}'
+                - name: pending-timeout-seconds
+                  value: '{{inputs.parameters.pending-timeout-seconds}}'
+                - name: member-timeout-seconds
+                  value: '{{inputs.parameters.member-timeout-seconds}}'
+                - name: measure
+                  value: '{{inputs.parameters.measure}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: set-resources-gate-set-resources-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+    - name: set-resources-gate-wait-for-repairs-lock
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: tiphys-notify
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - notify
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_WORKFLOW_STATUS
+            value: '{{workflow.status}}'
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      serviceAccountName: tiphys-notify
+      timeout: "120s"
+  volumes:
+    - name: tiphys-scratch
+      emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: 'Set resources: {{workflow.parameters.cluster}}'
