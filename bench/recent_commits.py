@@ -2,7 +2,7 @@
 
 The baseline is the time that the server takes to scan the file with SHOW BINLOG EVENTS.
 
-Usage: ``python bench/compare_members.py [--megabytes 1000] [--row-bytes 2000]``. Prints one JSON line. It starts its
+Usage: ``python bench/recent_commits.py [--megabytes 1000] [--row-bytes 2000]``. Prints one JSON line. It starts its
 own server.
 """
 
