@@ -87,6 +87,12 @@ def _size_sql(column: Column) -> str:
     return f"IFNULL({'JSON_STORAGE_SIZE' if kind == 'json' else 'LENGTH'}({quoted(column.name)}), 0)"
 
 
+def row_hash_sql(table: TableSource) -> str:
+    """Return the SQL expression for the hash of one row."""
+    row = "".join(f"{_value_sql(column)}, ',', " for column in table.columns)
+    return f"CAST(CONV(LEFT(SHA2(CONCAT({row}''), 256), 16), 16, 10) AS UNSIGNED)"
+
+
 def read_checksum(connection: Connection, table: TableSource, keys: KeyRange) -> Checksum:
     """Return the checksum of a key range. The connection must have run `SESSION_SQL`.
 
@@ -94,8 +100,7 @@ def read_checksum(connection: Connection, table: TableSource, keys: KeyRange) ->
         mysql.connector.Error: The server rejected the statement or is unavailable.
         UnhashableRow: A row is too large for the server's max_allowed_packet.
     """
-    row = "".join(f"{_value_sql(column)}, ',', " for column in table.columns)
-    number = f"CAST(CONV(LEFT(SHA2(CONCAT({row}''), 256), 16), 16, 10) AS UNSIGNED)"
+    number = row_hash_sql(table)
     sizes = [_size_sql(column) for column in table.columns]
     size = " + ".join([str(1 + 8 * sizes.count("8")), *(each for each in sizes if each != "8")])
     found = query(connection, f"SELECT COUNT(*), SUM({number}), SUM({size}) FROM {table.origin}{table.where(keys)}")
@@ -106,14 +111,18 @@ def read_checksum(connection: Connection, table: TableSource, keys: KeyRange) ->
     return Checksum(keys, *(int(value or 0) for value in found[0]))
 
 
-class _Walker:
-    """Hands out consecutive key ranges of a table to several readers. Together the ranges cover every possible key."""
+class RangeWalker:
+    """Hands out consecutive key ranges of a table to several readers. Together the ranges cover every possible key.
 
-    def __init__(self, table: TableSource, range_bytes: float) -> None:
+    Args:
+        low: The key at which the first range starts, or empty to start at the first row.
+    """
+
+    def __init__(self, table: TableSource, range_bytes: float, low: tuple[Value, ...] = ()) -> None:
         self.found = TableChecksums(table)
         self._key = list(takewhile(can_split_by, table.key))
         self._range_bytes, self._rows = range_bytes, FIRST_ROWS
-        self._low: tuple[Value, ...] | None = ()
+        self._low: tuple[Value, ...] | None = low
         self._lock = threading.Lock()
 
     def next_range(self, connection: Connection) -> KeyRange | None:
@@ -159,10 +168,10 @@ def checksum_snapshot(
         mysql.connector.Error: The server is unavailable or has ended a transaction.
     """
     range_bytes = min(RANGE_BYTES, limiter.rate / len(readers)) if limiter.rate else RANGE_BYTES
-    walkers = [_Walker(table, range_bytes) for table in tables]
+    walkers = [RangeWalker(table, range_bytes) for table in tables]
     lock, stopped = threading.Lock(), threading.Event()
 
-    def read_range(connection: Connection, walker: _Walker) -> Checksum | None:
+    def read_range(connection: Connection, walker: RangeWalker) -> Checksum | None:
         keys = walker.next_range(connection)
         return None if keys is None else read_checksum(connection, walker.found.table, keys)
 

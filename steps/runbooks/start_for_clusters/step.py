@@ -24,7 +24,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, GAME_DAY_LABEL
+from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, COMPARE_LABEL, GAME_DAY_LABEL
 from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
@@ -32,6 +32,7 @@ from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
 from steps.runs.manifest import CLUSTER_LABEL, TEMPLATE_LABEL
 from steps.runs.schedules.start import (
     BACKUP,
+    COMPARE,
     GAME_DAY,
     PRUNE,
     VERIFY,
@@ -43,7 +44,13 @@ from steps.runs.schedules.start import (
     weekly_workflow,
 )
 
-OPT_IN = {BACKUP: BACKUPS_LABEL, VERIFY: BACKUPS_LABEL, PRUNE: BACKUPS_LABEL, GAME_DAY: GAME_DAY_LABEL}
+OPT_IN = {
+    BACKUP: BACKUPS_LABEL,
+    VERIFY: BACKUPS_LABEL,
+    PRUNE: BACKUPS_LABEL,
+    GAME_DAY: GAME_DAY_LABEL,
+    COMPARE: COMPARE_LABEL,
+}
 """The InnoDBCluster label that enables scheduled runs of each template when it is set to "on"."""
 
 
@@ -73,7 +80,7 @@ class StartForClustersOutputs:
 def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hours: int) -> StartForClustersOutputs:
     """Start a run for each cluster that has opted in, and fail if one cannot be started.
 
-    A cluster opts in with the label tiphys.dev/backups: "on" or tiphys.dev/game-day: "on".
+    A cluster opts in with the label tiphys.dev/backups, tiphys.dev/game-day or tiphys.dev/compare-members: "on".
 
     Each run uses the template's default parameters, overridden by the cluster's annotation tiphys.dev/TEMPLATE. For
     example, set tiphys.dev/backup to exclude=logs.* to exclude a schema. The annotation tiphys.dev/weekly-backup adds
@@ -106,7 +113,7 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
         # Raising Temporary makes Argo retry the step, which then starts only the missing runs.
         raise Temporary(" ".join(problems), outputs=started)
     problems += declaration_problems
-    if max_age_hours and template != GAME_DAY:
+    if max_age_hours and template not in (GAME_DAY, COMPARE):
         problems += _age_problems(kube, clusters, template, timedelta(hours=max_age_hours), set(names))
     if problems:
         raise ScheduleProblem(" ".join(problems), outputs=started)

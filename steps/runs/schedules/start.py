@@ -20,7 +20,7 @@ from steps.core.timestamps import parse_time
 from steps.runs.manifest import TRIGGER_LABEL, run_manifest
 
 BACKUP, VERIFY, PRUNE, GAME_DAY = "backup", "verify-backup", "prune-backups", "game-day"
-ARCHIVE = "archive-binlogs"
+ARCHIVE, COMPARE = "archive-binlogs", "compare-members"
 
 FIXED_PARAMETERS: Mapping[str, Mapping[str, str]] = {
     ARCHIVE: {},
@@ -28,6 +28,7 @@ FIXED_PARAMETERS: Mapping[str, Mapping[str, str]] = {
     VERIFY: {"backup": "latest"},
     PRUNE: {"dry-run": "false"},
     GAME_DAY: {"dry-run": "false"},
+    COMPARE: {"dry-run": "false"},
 }
 """Extra parameters of scheduled runs, by template name. They turn off `dry-run`, so that the runs take effect."""
 

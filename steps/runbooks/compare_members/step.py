@@ -1,0 +1,133 @@
+"""The `compare-members` step."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+
+import click
+
+from steps.backups.dumps.row_reader import SESSION_SQL
+from steps.backups.dumps.server_schema import Selection
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.name_pattern import PATTERNS, NamePattern, quote_if_needed, split_patterns, suggestion
+from steps.cluster import client, options
+from steps.cluster.credentials import root_credentials
+from steps.cluster.topology import Member, read_topology
+from steps.core.declare import option, parameter, step, target_options
+from steps.core.errors import BadParameters, FoundCritical, FoundWarning, Refused
+from steps.core.log import log, progress
+from steps.core.parameters import OBJECT_NAME
+from steps.core.rate_limit import RateLimiter
+from steps.core.report.text import DRY_RUN, counted
+from steps.runbooks.compare_members.compare import compare, online_members
+from steps.runbooks.compare_members.findings import EQUAL, MAX_LINES, State
+from steps.runbooks.compare_members.tables import Table, list_tables
+
+PROGRESS = "tiphys.dev/comparison-progress"
+"""Annotation of the InnoDBCluster from which a retry of the same run continues."""
+
+
+@dataclass(frozen=True)
+class CompareMembersOutputs:
+    verdict: str = parameter("`equal`, `different` or `incomplete`. Empty in a dry run.", is_global=True)
+    minority: str = parameter("Pods that differ from the majority, separated by commas.", is_global=True)
+    differences: str = parameter("The tables and keys that differ, one difference in each line.", is_global=True)
+    plan: str = parameter("The members and tables to read.", is_global=True)
+
+
+@step("compare-members")
+@target_options
+@option("--workflow", required=True, type=OBJECT_NAME, help="Name of the workflow, which identifies its progress.")
+@option(
+    "--include",
+    type=PATTERNS,
+    default=None,
+    help="Schemas and tables (schema.table) to compare, separated by commas; * and ? are wildcards. By default, all "
+    "tables that a backup contains are compared.",
+)
+@option("--exclude", type=PATTERNS, default=None, help="Schemas and tables to exclude, in the same format as include.")
+@option(
+    "--rate-limit",
+    type=click.FloatRange(min=0),
+    default=0,
+    help="Maximum read rate on each member, in MB of row data per second. Use 0 for no limit.",
+)
+@options.dry_run
+def compare_members(
+    namespace: str,
+    cluster: str,
+    workflow: str,
+    include: str | None,
+    exclude: str | None,
+    rate_limit: float,
+    dry_run: bool,
+) -> CompareMembersOutputs:
+    """Compare the tables of all members at the same GTID set, while clients keep writing.
+
+    The exit code is 31 if the members differ, and otherwise 30 if a member or a table could not be compared.
+    """
+    kube = client.connect(namespace)
+    resource = kube.cluster(cluster)
+    if resource.server_count < 2:
+        raise Refused.because([f"{cluster} has only one server; to check it against a backup, run verify-backup"])
+    credentials = root_credentials(kube, resource)
+    topology = partial(read_topology, kube, cluster, credentials=credentials)
+    selection = Selection(split_patterns(include), split_patterns(exclude))
+    members, absent = online_members(topology())
+    tables = _selected_tables(members, credentials, selection)
+    plan = describe_plan([member.pod for member in members], absent, tables)
+    plan = f"{DRY_RUN} {plan}" if dry_run else plan
+    log("plan-made", plan=plan, dry_run=dry_run)
+    if dry_run:
+        return CompareMembersOutputs("", "", "", plan)
+
+    def store(text: str | None) -> None:
+        kube.patch_cluster(cluster, {"metadata": {"annotations": {PROGRESS: text}}})
+
+    state = State.resume(resource.annotations.get(PROGRESS, ""), workflow)
+    if state.table:
+        log("comparison-resumed", table=".".join(state.table), rows=state.rows)
+    with progress("rows compared", sum(tables.values()) - state.rows, "rows") as bar:
+        limiter = RateLimiter(rate_limit * 1e6)
+        members = compare(
+            topology, credentials, selection, state, limiter=limiter, bar=bar, save=lambda: store(state.to_json())
+        )
+    if PROGRESS in kube.cluster(cluster).annotations:
+        store(None)
+    summary = state.summary(cluster, sorted(member.pod for member in members), members[0].pod)
+    log("comparison-finished", verdict=state.verdict, tables=state.tables, rows=state.rows, summary=summary)
+    outputs = CompareMembersOutputs(state.verdict, ",".join(state.minority), "\n".join(state.lines), plan)
+    if state.verdict != EQUAL:
+        raise (FoundCritical if state.different else FoundWarning)(summary, outputs)
+    return outputs
+
+
+def _selected_tables(members: list[Member], credentials: Credentials, selection: Selection) -> dict[Table, int]:
+    """Return the estimated rows of each selected table that some member has.
+
+    Raises:
+        BadParameters: A name in `include` matches no table, or the parameters select nothing.
+    """
+    known: dict[Table, int] = {}
+    for member in members:
+        with session(member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=900) as connection:
+            query(connection, SESSION_SQL)
+            known = list_tables(connection, Selection(), "table_rows") | known
+    tables = {table: rows for table, rows in sorted(known.items()) if selection.table(*table)}
+    patterns = map(NamePattern, selection.include)
+    unmatched = [each.text for each in patterns if each.is_name and not any(each.has_table(*name) for name in tables)]
+    if unmatched or (not tables and (selection.include or selection.exclude)):
+        names = sorted({quote_if_needed(*table[:length]) for table in known for length in (1, 2)})
+        raise BadParameters(
+            f"No table is selected by {', '.join(unmatched) or 'these parameters'}. Correct include and exclude, or "
+            f"omit them to compare all tables.{suggestion(unmatched, names)}"
+        )
+    return tables
+
+
+def describe_plan(pods: list[str], absent: dict[str, str], tables: dict[Table, int]) -> str:
+    lines = [f"Compare {counted(len(tables), 'table')} on {', '.join(sorted(pods))}."]
+    lines += [f"warning: {pod} cannot be compared, because {reason}" for pod, reason in absent.items()]
+    lines += [f"{'.'.join(table)}: about {counted(rows, 'row')}" for table, rows in list(tables.items())[:MAX_LINES]]
+    return "\n".join([*lines, *([f"and {len(tables) - MAX_LINES:,} more"] if len(tables) > MAX_LINES else [])])

@@ -1,0 +1,265 @@
+"""Opens a read view on every member at exactly the same GTID set, without pausing clients.
+
+The primary's view starts between two commits, which gives it a known GTID set. Under load, the secondaries would pass
+that set before anyone could look, so their appliers are held twice: ahead of the primary's view, and then just after
+its last transaction. The holds only make success likely. The proof is each member's log status, which must show the
+same set before and after its view starts. Otherwise all members try again.
+
+Each member also holds the instance lock, so its table definitions are those of the view. The primary takes the lock
+first, which keeps DDL from reaching the appliers.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+from steps.backups.dumping.snapshot import (
+    LOCK_TIMEOUT_SECONDS,
+    READ_TIMEOUT_SECONDS,
+    ServerBusy,
+    has_exact_log_status,
+    lock_instance,
+)
+from steps.backups.dumping.watchdog import mark_sessions, read_waiters, watch_snapshot
+from steps.backups.dumps.row_reader import SESSION_SQL
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session, translate_error
+from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.cluster.topology import Member
+from steps.core.errors import Temporary
+from steps.core.log import log
+from steps.core.polling import now, poll
+from steps.runbooks.compare_members.applier_hold import ApplierHold, applier_hold
+
+ALIGN_SECONDS = 5.0
+"""Time after which no further attempt starts, so that DDL can run."""
+HOLD_SECONDS = 0.5
+"""Time limit of each wait during which an applier may be held without making progress."""
+CATCH_UP_SECONDS = 30
+IDLE_TIMEOUT_SECONDS = 120
+"""Idle time after which a server releases the view and the instance lock, in case the step's node is lost."""
+MAX_WORKERS = 1024
+"""The maximum of `replica_parallel_workers`."""
+
+_STATUS = "SELECT LOCAL FROM performance_schema.log_status"
+_BEGIN = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY"
+_Result = TypeVar("_Result")
+
+
+@dataclass(frozen=True)
+class Reader:
+    """The connection that has a member's read view. `workers` is the number of the member's applier threads."""
+
+    member: Member
+    connection: Connection
+    workers: int
+
+    def executed(self) -> GtidSet:
+        return GtidSet.parse(query(self.connection, "SELECT @@global.gtid_executed")[0][0])
+
+    def unlock_tables(self) -> None:
+        """Release the tables' metadata locks. Raise Temporary if the view's transaction has ended."""
+        import mysql.connector
+
+        try:
+            query(self.connection, "ROLLBACK TO SAVEPOINT unlocked")
+        except mysql.connector.Error as error:
+            raise Temporary(f"The read view of {self.member.pod} was lost.") from error
+
+    def begin(self, held: Gtid | None = None) -> GtidSet | None:
+        """Start a read view and return its GTID set, or None if a transaction may have committed meanwhile."""
+        owned = "''" if has_exact_log_status(self.member.version) else "@@global.gtid_owned"
+        # The statements share one round trip, because a busy primary has only short gaps between commits.
+        rows: list[Any] = []
+        for result in self.connection.cmd_query_iter(f"{_STATUS}; SELECT {owned}; {_BEGIN}; {_STATUS}"):
+            if "columns" in result:
+                rows.append(self.connection.get_rows()[0][0][0])
+        before, owners, after = rows
+        committing = GtidSet.parse(re.sub(r"#\d+", "", owners))
+        if held:
+            # The held transaction and those that wait behind it have owners, but cannot commit.
+            committing -= GtidSet({held.source: ((held.number, held.number + MAX_WORKERS),)})
+        return GtidSet.parse(json.loads(before)["gtid_executed"]) if before == after and not committing else None
+
+
+class Views:
+    """The members' read views. The first reader is the primary's."""
+
+    def __init__(self, readers: Sequence[Reader], pool: ThreadPoolExecutor) -> None:
+        self.readers, self._pool = readers, pool
+        self.primary = readers[0].connection
+        self._checked_at = now()
+
+    def each(self, read: Callable[[Connection], _Result]) -> dict[str, _Result]:
+        """Call `read` on all members in parallel, and return the results by pod."""
+
+        def read_and_unlock(reader: Reader) -> _Result:
+            try:
+                return read(reader.connection)
+            finally:
+                reader.unlock_tables()
+
+        results = _on_each(self._pool, self.readers, read_and_unlock)
+        return {reader.member.pod: result for reader, result in zip(self.readers, results, strict=True)}
+
+    def is_blocking(self) -> bool:
+        """Return whether DDL waits for the views to end. The members are asked only a few times a second."""
+        if now() - self._checked_at < 0.25:
+            return False
+        self._checked_at = now()
+        return any(self.each(lambda connection: read_waiters(connection, [connection.connection_id or 0])).values())
+
+
+def _on_each(pool: ThreadPoolExecutor, readers: Sequence[Reader], work: Callable[[Reader], _Result]) -> list[_Result]:
+    """Run `work` for each reader in parallel. Raise the first error only after all connections are idle again."""
+    import mysql.connector
+
+    futures = [pool.submit(work, reader) for reader in readers]
+    for reader, error in zip(readers, [future.exception() for future in futures], strict=True):
+        if isinstance(error, mysql.connector.Error):
+            raise translate_error(error, reader.member.pod, reader.connection.user) from error
+    return [future.result() for future in futures]
+
+
+@contextmanager
+def open_views(members: Sequence[Member], credentials: Credentials) -> Iterator[Views]:
+    """Hold read views of one GTID set until the block ends. The first member must be the primary.
+
+    Raises:
+        Temporary: A member is unavailable, DDL is running, the members reached no common set, or the watchdog ended the
+            views because they blocked a switchover, an applier or another runbook.
+    """
+    with ExitStack() as stack, ThreadPoolExecutor(len(members)) as pool:
+        # The innermost session names the server in errors, and only the primary's connection is used directly.
+        readers = [stack.enter_context(_reader(member, credentials)) for member in reversed(members)][::-1]
+        try:
+            lock_instance(readers[0].connection, LOCK_TIMEOUT_SECONDS, members[0].pod)
+            gtids = _align(readers, credentials, pool)
+        except ServerBusy as error:
+            raise Temporary(f"{error.reason}.") from error
+        for reader in readers:
+            query(reader.connection, "SAVEPOINT unlocked")
+        log("read-views-opened", members=[member.pod for member in members], gtid_executed=str(gtids))
+        yield Views(readers, pool)
+
+
+@contextmanager
+def _reader(member: Member, credentials: Credentials) -> Iterator[Reader]:
+    with session(
+        member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=READ_TIMEOUT_SECONDS
+    ) as connection:
+        query(
+            connection,
+            f"{SESSION_SQL}, transaction_isolation = 'REPEATABLE-READ', wait_timeout = {IDLE_TIMEOUT_SECONDS}",
+        )
+        workers = int(query(connection, "SELECT @@replica_parallel_workers")[0][0])
+        with watch_snapshot(member.address, SERVER_PORT, credentials, member.pod, mark_sessions([connection])):
+            yield Reader(member, connection, workers)
+
+
+def next_gtid(earlier: GtidSet, later: GtidSet) -> Gtid | None:
+    """Return the GTID that continues the interval which grew most, or None if the set did not grow."""
+    grown = [(last - first, key, last) for key, parts in (later - earlier).parts.items() for first, last in parts]
+    if not grown:
+        return None
+    _, source, last = max(grown)
+    return Gtid(source, next(end for _, end in later.parts[source] if end >= last) + 1)
+
+
+def _interval_count(gtids: GtidSet) -> int:
+    return sum(map(len, gtids.parts.values()))
+
+
+def _align(readers: Sequence[Reader], credentials: Credentials, pool: ThreadPoolExecutor) -> GtidSet:
+    """Start the views of all readers at one GTID set, and return that set."""
+    earlier = readers[0].executed()
+    # A primary's own transactions do not wait for a GTID's owner, so only secondaries can be held.
+    held = [reader.member for reader in readers if reader.member.role == "SECONDARY"]
+    for attempt, _ in enumerate(poll(ALIGN_SECONDS, interval=0.02)):
+        with ExitStack() as stack:
+            early, exact = (
+                {member.pod: stack.enter_context(applier_hold(member, credentials)) for member in held}
+                for _ in range(2)
+            )
+            # Local transactions can commit out of order on the primary, but a secondary never has such gaps.
+            intervals = max(_interval_count(reader.executed()) for reader in readers[1:])
+            if early:
+                _hold_ahead(readers, list(early.values()), earlier, lead=min(2 ** (attempt + 1), 256))
+            if (gtids := _begin_on_primary(readers[0], intervals)) is not None and _follow(
+                readers[1:], gtids, next_gtid(earlier, gtids), early, exact, pool
+            ):
+                return gtids
+    raise Temporary(
+        "The members did not reach the same GTID set, because a member lags, commits are too frequent, or clients "
+        "write to several primaries."
+    )
+
+
+def _hold_ahead(readers: Sequence[Reader], holds: Sequence[ApplierHold], earlier: GtidSet, lead: int) -> None:
+    """Hold the appliers `lead` transactions ahead of the primary, and wait until the primary is well past that point.
+
+    The workers of a held applier own the next few GTIDs, so the second hold cannot be placed on those. If the primary
+    does not get that far, it commits so rarely that the holds are not needed, and they are released.
+    """
+    primary = readers[0]
+    if coming := next_gtid(earlier, primary.executed()):
+        for hold in holds:
+            hold.stop_before(Gtid(coming.source, coming.number + lead))
+        past = Gtid(coming.source, coming.number + lead + max(reader.workers for reader in readers) + 1)
+        if not query(primary.connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, %s)", [str(past), HOLD_SECONDS])[0][0]:
+            return
+    for hold in holds:
+        hold.release()
+
+
+def _begin_on_primary(primary: Reader, max_intervals: int) -> GtidSet | None:
+    for _ in poll(HOLD_SECONDS, interval=0):
+        if (gtids := primary.begin()) is not None and _interval_count(gtids) <= max_intervals:
+            return gtids
+    return None
+
+
+def _follow(
+    readers: Sequence[Reader],
+    gtids: GtidSet,
+    following: Gtid | None,
+    early: dict[str, ApplierHold],
+    exact: dict[str, ApplierHold],
+    pool: ThreadPoolExecutor,
+) -> bool:
+    """Let the other members advance to `gtids`, and return whether all of them started a view of exactly that set."""
+
+    def follow(reader: Reader) -> bool:
+        if hold := exact.get(reader.member.pod):
+            if following:
+                hold.stop_before(following)
+            early[reader.member.pod].release()
+        try:
+            if not _reach(reader, gtids, hold):
+                return False
+            lock_instance(reader.connection, 0, reader.member.pod)
+            return reader.begin(hold.gtid if hold else None) == gtids
+        finally:
+            if hold:
+                hold.release()
+
+    return all(_on_each(pool, readers, follow))
+
+
+def _reach(reader: Reader, gtids: GtidSet, hold: ApplierHold | None) -> bool:
+    """Wait until a member has applied `gtids`. Give up if it makes no progress, because the hold may be the cause."""
+    applied = None
+    for _ in poll(CATCH_UP_SECONDS, interval=0):
+        if not query(reader.connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, %s)", [str(gtids), HOLD_SECONDS])[0][0]:
+            return True
+        previous, applied = applied, reader.executed()
+        if applied == previous:
+            break
+        if hold:
+            hold.keep_alive()
+    return False
