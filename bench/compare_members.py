@@ -1,6 +1,6 @@
 """Measures compare-members against its checksum queries alone and against CHECKSUM TABLE, at two sizes.
 
-Usage: ``python bench/compare_members.py [--rows 150000]``. Prints one JSON line for each size. It starts its own three
+Usage: ``python bench/compare_members.py [--rows 100000]``. Prints one JSON line for each size. It starts its own three
 servers. The comparison runs in a new process, whose peak memory is reported.
 """
 
@@ -94,7 +94,7 @@ def measure(addresses: list[str], credentials: Credentials, rows: int) -> dict[s
 
 
 @click.command()
-@click.option("--rows", default=150_000, help="Rows of the smaller size. The larger size has ten times as many.")
+@click.option("--rows", default=100_000, help="Rows of the smaller size. The larger size has ten times as many.")
 def main(rows: int) -> None:
     """Fill a table on each of three members, and compare them."""
     sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))

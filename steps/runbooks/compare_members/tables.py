@@ -116,7 +116,10 @@ class Batch:
         if key != state.key:  # DDL between two batches changed the key, so the position is meaningless.
             state.key, state.low = key, []
         walker = RangeWalker(table, min(RANGE_BYTES, self.limiter.rate or RANGE_BYTES), tuple(state.low))
-        while keys := walker.next_range(self.views.primary):
+        # The ranges cover all keys wherever their bounds are, so the bounds need not come from the read view.
+        upcoming = self.views.look_ahead(walker.next_range)
+        while keys := upcoming.result():
+            upcoming = self.views.look_ahead(walker.next_range)
             sums = self.views.each(partial(read_checksum, table=table, keys=keys))
             if len(groups := group_sums(sums)) > 1:
                 self._require_confirmation()
@@ -133,7 +136,7 @@ class Batch:
                 yield
 
     def _require_confirmation(self) -> None:
-        # The log status does not wait for every kind of commit, such as XA COMMIT, so one set of views is no proof.
+        # The log status does not wait for every kind of commit, such as XA COMMIT, so new views must confirm it.
         if self.state.suspect != self.state.table:
             raise _Unconfirmed
 

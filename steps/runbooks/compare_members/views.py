@@ -14,7 +14,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import Any, TypeVar
@@ -90,8 +90,11 @@ class Reader:
 class Views:
     """The members' read views. The first reader is the primary's."""
 
-    def __init__(self, readers: Sequence[Reader], pool: ThreadPoolExecutor) -> None:
+    def __init__(
+        self, readers: Sequence[Reader], pool: ThreadPoolExecutor, spare: Connection, spare_thread: ThreadPoolExecutor
+    ) -> None:
         self.readers, self._pool = readers, pool
+        self._spare, self._spare_thread = spare, spare_thread
         self.primary = readers[0].connection
         self._checked_at = now()
 
@@ -106,6 +109,10 @@ class Views:
 
         results = _on_each(self._pool, self.readers, read_and_unlock)
         return {reader.member.pod: result for reader, result in zip(self.readers, results, strict=True)}
+
+    def look_ahead(self, read: Callable[[Connection], _Result]) -> Future[_Result]:
+        """Start `read` in the background, on a connection to the primary that is outside the read view."""
+        return self._spare_thread.submit(read, self._spare)
 
     def is_blocking(self) -> bool:
         """Return whether DDL waits for the views to end. The members are asked only a few times a second."""
@@ -134,9 +141,10 @@ def open_views(members: Sequence[Member], credentials: Credentials) -> Iterator[
         Temporary: A member is unavailable, DDL is running, the members reached no common set, or the watchdog ended the
             views because they blocked a switchover, an applier or another runbook.
     """
-    with ExitStack() as stack, ThreadPoolExecutor(len(members)) as pool:
+    with ExitStack() as stack, ThreadPoolExecutor(len(members)) as pool, ThreadPoolExecutor(1) as spare_thread:
         # The innermost session names the server in errors, and only the primary's connection is used directly.
         readers = [stack.enter_context(_reader(member, credentials)) for member in reversed(members)][::-1]
+        spare = stack.enter_context(_connect(members[0], credentials))
         try:
             lock_instance(readers[0].connection, LOCK_TIMEOUT_SECONDS, members[0].pod)
             gtids = _align(readers, credentials, pool)
@@ -145,11 +153,11 @@ def open_views(members: Sequence[Member], credentials: Credentials) -> Iterator[
         for reader in readers:
             query(reader.connection, "SAVEPOINT unlocked")
         log("read-views-opened", members=[member.pod for member in members], gtid_executed=str(gtids))
-        yield Views(readers, pool)
+        yield Views(readers, pool, spare, spare_thread)
 
 
 @contextmanager
-def _reader(member: Member, credentials: Credentials) -> Iterator[Reader]:
+def _connect(member: Member, credentials: Credentials) -> Iterator[Connection]:
     with session(
         member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=READ_TIMEOUT_SECONDS
     ) as connection:
@@ -157,6 +165,13 @@ def _reader(member: Member, credentials: Credentials) -> Iterator[Reader]:
             connection,
             f"{SESSION_SQL}, transaction_isolation = 'REPEATABLE-READ', wait_timeout = {IDLE_TIMEOUT_SECONDS}",
         )
+        query(connection, f"SET SESSION lock_wait_timeout = {LOCK_TIMEOUT_SECONDS}")
+        yield connection
+
+
+@contextmanager
+def _reader(member: Member, credentials: Credentials) -> Iterator[Reader]:
+    with _connect(member, credentials) as connection:
         workers = int(query(connection, "SELECT @@replica_parallel_workers")[0][0])
         with watch_snapshot(member.address, SERVER_PORT, credentials, member.pod, mark_sessions([connection])):
             yield Reader(member, connection, workers)

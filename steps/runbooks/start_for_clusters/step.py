@@ -24,7 +24,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, COMPARE_LABEL, GAME_DAY_LABEL
+from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, GAME_DAY_LABEL
 from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
@@ -33,6 +33,7 @@ from steps.runs.manifest import CLUSTER_LABEL, TEMPLATE_LABEL
 from steps.runs.schedules.start import (
     BACKUP,
     COMPARE,
+    COMPARE_LABEL,
     GAME_DAY,
     PRUNE,
     VERIFY,
