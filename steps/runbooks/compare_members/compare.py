@@ -33,7 +33,10 @@ def online_members(topology: Topology) -> tuple[list[Member], dict[str, str]]:
     online = [member for member in topology.members if member.state == "ONLINE" and member.pod in topology.views]
     online.sort(key=lambda member: member.role != "PRIMARY")
     if len(online) < 2 or online[0].role != "PRIMARY":
-        raise Temporary(f"{topology.cluster} needs a primary and another ONLINE member, but has {topology.summary()}.")
+        raise Temporary(
+            f"A comparison needs a primary and another ONLINE member that both respond, but {topology.cluster} has "
+            f"{topology.summary()}, and {len(topology.views)} of its servers respond. Run check-cluster."
+        )
     pods = {f"{topology.cluster}-{number}" for number in range(topology.expected)} | {m.pod for m in topology.members}
     absent = sorted(pods - {member.pod for member in online} - {""})
     return online, dict.fromkeys(absent, "it is not ONLINE or does not respond")
@@ -101,5 +104,5 @@ def compare(
                 log("comparison-interrupted", reason=str(error))
                 failure = error
         else:
-            raise Temporary(f"The comparison was not finished. {failure} Run check-cluster, and then compare again.")
+            raise Temporary(f"The comparison was not finished. {failure} Compare again later.")
         save()
