@@ -21,6 +21,7 @@
     tiphys.dev/protected: >-
       Any value other than `off`, `false` or `no` makes [every change](safety.md#protected-clusters) need an approval.
     tiphys.dev/game-day: "`on` enables a weekly [game day](game-day.md)."
+    tiphys.dev/compare-members: "`on` enables a weekly [comparison of the members](compare-members.md#every-week)."
     tiphys.dev/incidents: >-
       `on` starts an incident report after [a server fails](alerts.md#failed-servers) or the primary changes.
 
@@ -38,6 +39,7 @@
     tiphys.dev/prune-backups: The [retention rules](prune.md), such as `keep-daily=14 keep-monthly=12`.
     tiphys.dev/archive-binlogs: The parameters of the [binlog archiver](binlogs.md), such as `max-lag-seconds=60`.
     tiphys.dev/game-day: The parameters of the weekly [game day](game-day.md#every-week).
+    tiphys.dev/compare-members: The parameters of the weekly [comparison](compare-members.md#every-week).
     tiphys.dev/app-url: The default URL for measuring [application downtime](reports.md#application-downtime).
 
 - heading: "## ConfigMaps"
@@ -245,6 +247,7 @@
       or `check`.
     tiphys.dev/template: A label with the template of a run that another run has started.
     tiphys.dev/cluster: A label with the cluster of such a run, and an annotation of a partition's NetworkPolicy.
+    tiphys.dev/comparison-progress: An annotation with the progress of `compare-members`, from which a retry continues.
     tiphys.dev/game-day-uid: An annotation with the UID of the game day that started a drill.
     tiphys.dev/binlog-backup: A label that all attempts at the same base backup of a binlog archive share.
 

@@ -12,6 +12,7 @@ resources:
   - namespace.yaml
   - notify-state.yaml
   - probe.yaml
+  - roles-compare-members.yaml
   - roles-resize-storage.yaml
   - roles-rotate-credentials.yaml
   - roles-set-resources.yaml
@@ -30,6 +31,7 @@ resources:
   - workflows/check-all-clusters-once.yaml
   - workflows/check-all-clusters.yaml
   - workflows/check-cluster.yaml
+  - workflows/compare-members.yaml
   - workflows/daily-prune-backups.yaml
   - workflows/deploy-cluster.yaml
   - workflows/dispatch-alerts.yaml
@@ -63,5 +65,6 @@ resources:
   - workflows/undo-transaction.yaml
   - workflows/upgrade-cluster.yaml
   - workflows/verify-backup.yaml
+  - workflows/weekly-compare-members.yaml
   - workflows/weekly-game-day.yaml
   - workflows/weekly-verify-backup.yaml

@@ -370,7 +370,7 @@ rules:
     verbs: ["list"]
   - apiGroups: ["argoproj.io"]
     resources: ["workflowtemplates"]
-    resourceNames: ["backup", "verify-backup", "prune-backups", "game-day", "archive-binlogs"]
+    resourceNames: ["backup", "verify-backup", "prune-backups", "game-day", "archive-binlogs", "compare-members"]
     verbs: ["get"]
   # Delete replaces outdated or lost archivers. RBAC cannot restrict it to the runs of one template.
   - apiGroups: ["argoproj.io"]

@@ -16,6 +16,7 @@ _SWITCH = {"on": _YES, "off": _NO}
 LABELS: Mapping[str, Mapping[str, tuple[str, ...]]] = {
     f"{DOMAIN}backups": _SWITCH,
     f"{DOMAIN}binlogs": _SWITCH,
+    f"{DOMAIN}compare-members": _SWITCH,
     f"{DOMAIN}game-day": _SWITCH,
     f"{DOMAIN}incidents": _SWITCH,
     PROTECTED: _SWITCH,
@@ -27,7 +28,16 @@ LABELS: Mapping[str, Mapping[str, tuple[str, ...]]] = {
 
 ANNOTATIONS = tuple(
     DOMAIN + name
-    for name in ("backup", "weekly-backup", "verify-backup", "prune-backups", "archive-binlogs", "game-day", "app-url")
+    for name in (
+        "backup",
+        "weekly-backup",
+        "verify-backup",
+        "prune-backups",
+        "archive-binlogs",
+        "game-day",
+        "compare-members",
+        "app-url",
+    )
 )
 """The annotations that can be declared. Locks and other state are valid only on the InnoDBCluster itself."""
 

@@ -21,6 +21,7 @@ rules:
       - prune-backups
       - game-day
       - archive-binlogs
+      - compare-members
     resources:
       - workflowtemplates
     verbs:

@@ -22,6 +22,7 @@ spec:
           - verify-backup
           - prune-backups
           - game-day
+          - compare-members
       - name: max-age-hours
         description: Fail if a cluster's newest good backup (for verify-backup, its newest PASS) is older than this many hours. 0 disables the check.
         value: "0"

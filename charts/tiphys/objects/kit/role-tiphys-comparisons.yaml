@@ -1,0 +1,29 @@
+# Rendered by `tiphys render` from the source of manifests/base; do not change this file.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tiphys-comparisons
+  labels:
+    app.kubernetes.io/part-of: tiphys
+  namespace: '@NAMESPACE@'
+rules:
+  - apiGroups:
+      - mysql.oracle.com
+    resources:
+      - innodbclusters
+    verbs:
+      - get
+      - list
+      - patch
+  - apiGroups:
+      - ''
+    resources:
+      - secrets
+    verbs:
+      - get
+  - apiGroups:
+      - ''
+    resources:
+      - pods
+    verbs:
+      - list

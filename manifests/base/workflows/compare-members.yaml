@@ -1,0 +1,258 @@
+# Rendered by `tiphys render` from workflows/compare_members.py; change that file, not this one.
+apiVersion: argoproj.io/v1alpha1
+kind: WorkflowTemplate
+metadata:
+  name: compare-members
+  annotations:
+    tiphys.dev/about: |
+      Compares the definitions and rows of all tables on all members, at the same GTID set. Clients can read and write during
+      the comparison.
+
+      The run fails if the members differ, and names the tables, the keys and the member in the minority. It also fails if a
+      member could not be compared. To run it every week, add the label `tiphys.dev/compare-members: on` to the cluster.
+    workflows.argoproj.io/description: Checks that all members have the same data.
+    workflows.argoproj.io/title: Compare members
+  labels:
+    app.kubernetes.io/part-of: tiphys
+spec:
+  activeDeadlineSeconds: 315360000
+  arguments:
+    parameters:
+      - name: cluster
+        description: Name of the InnoDBCluster.
+      - name: include
+        description: Schemas and tables (schema.table) to compare, separated by commas; * and ? are wildcards. By default, all tables that a backup contains are compared.
+        value: ''
+      - name: exclude
+        description: Schemas and tables to exclude, in the same format as include.
+        value: ''
+      - name: rate-limit
+        description: Maximum read rate on each member, in MB of row data per second. Use 0 for no limit.
+        value: "0"
+      - name: dry-run
+        description: Show the plan without changing anything. Fails if the real run would be refused.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+  artifactGC:
+    strategy: Never
+  entrypoint: compare-members
+  hooks:
+    notify:
+      expression: workflow.status == 'Failed' || workflow.status == 'Error'
+      template: tiphys-notify-hook
+  metrics:
+    prometheus:
+      - name: tiphys_runs_total
+        counter:
+          value: "1"
+        help: Runs that came to an end.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: compare-members
+          - key: phase
+            value: '{{status}}'
+      - name: tiphys_run_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the last run with this phase, as a Unix timestamp.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: compare-members
+          - key: phase
+            value: '{{status}}'
+  podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+  securityContext:
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  serviceAccountName: tiphys-comparisons
+  synchronization:
+    mutexes:
+      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+  templates:
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: compare-members
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--include={{inputs.parameters.include}}"
+          - "--exclude={{inputs.parameters.exclude}}"
+          - "--rate-limit={{inputs.parameters.rate-limit}}"
+          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - compare-members
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: include
+          - name: exclude
+          - name: rate-limit
+          - name: dry-run
+      outputs:
+        parameters:
+          - name: verdict
+            description: '`equal`, `different` or `incomplete`. Empty in a dry run.'
+            globalName: verdict
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/verdict
+          - name: minority
+            description: Pods that differ from the majority, separated by commas.
+            globalName: minority
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/minority
+          - name: differences
+            description: The tables and keys that differ, one difference in each line.
+            globalName: differences
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/differences
+          - name: plan
+            description: The members and tables to read.
+            globalName: plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/plan
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+      timeout: "87600h"
+    - name: tiphys-notify-hook
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: tiphys-notify
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - notify
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_WORKFLOW_STATUS
+            value: '{{workflow.status}}'
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      serviceAccountName: tiphys-notify
+      timeout: "120s"
+  volumes:
+    - name: tiphys-scratch
+      emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: 'Compare members: {{workflow.parameters.cluster}}'

@@ -1,0 +1,29 @@
+# Rendered by `tiphys render` from workflows/weekly_compare_members.py; change that file, not this one.
+apiVersion: argoproj.io/v1alpha1
+kind: CronWorkflow
+metadata:
+  name: weekly-compare-members
+  annotations:
+    workflows.argoproj.io/description: 'Compares the members of every cluster labelled `tiphys.dev/compare-members: on`.'
+    workflows.argoproj.io/title: Weekly comparison
+  labels:
+    app.kubernetes.io/part-of: tiphys
+spec:
+  concurrencyPolicy: Forbid
+  failedJobsHistoryLimit: 5
+  schedules:
+    - "0 4 * * 6"
+  startingDeadlineSeconds: 10800
+  successfulJobsHistoryLimit: 3
+  timezone: UTC
+  workflowSpec:
+    arguments:
+      parameters:
+        - name: template
+          description: Template to run.
+          value: compare-members
+        - name: max-age-hours
+          description: Fail if a cluster's newest good backup (for verify-backup, its newest PASS) is older than this many hours. 0 disables the check.
+          value: "0"
+    workflowTemplateRef:
+      name: start-for-clusters
