@@ -26,6 +26,8 @@ from tiphys.local.operator.diagnose import diagnose, has_many_primaries, observe
 from tiphys.local.operator.member import Member
 from tiphys.local.operator.metadata_updates import LOST_SECONDS, desired_metadata, lost_routers
 from tiphys.local.operator.publish import membership
+from tiphys.local.operator.quorum import choose_survivor
+from tiphys.local.operator.registration import join_error
 
 ALL = peers(0, m0="ONLINE", m1="ONLINE", m2="ONLINE")
 KNOWN = ClusterMetadata("c", frozenset(Instance(uuid(n), address(n), f"demo-{n}") for n in range(3)))
@@ -143,6 +145,60 @@ def test_pod_deleted_during_a_split_brain_stays_abandoned(split_first):
     abandoned = AbandonedPods()
     for members in [split, healthy] if split_first else [healthy, split]:
         assert (healthy[0] in abandoned.leave_out(members, diagnose(members, True, False))) != split_first
+
+
+def released(abandoned: AbandonedPods, members: list[Member]) -> list[str]:
+    handled = abandoned.leave_out(members, diagnose(members, True, False))
+    return [item.name for item in handled if item.deleting is not None]
+
+
+@pytest.mark.parametrize("guarded", [True, False])
+def test_pod_deleted_during_an_outage_keeps_its_finalizers_until_the_group_works(guarded: bool) -> None:
+    abandoned, damaged = AbandonedPods(), member(2, None, running=False, guarded=guarded, held=True)
+    survivors = [member(0, outside(0)), member(1, outside(1))]
+    assert released(abandoned, [*survivors, damaged]) == []
+    assert released(abandoned, [*survivors, going(damaged, 600)]) == []
+    alone = member(0, inside(0, peers(0, m0="ONLINE")))
+    assert released(abandoned, [alone, survivors[1], going(damaged, 601)]) == ["demo-2"]
+
+
+def test_only_pod_of_a_cluster_is_released_although_its_server_cannot_start() -> None:
+    assert released(AbandonedPods(), [going(member(0, None, running=False, held=True))]) == ["demo-0"]
+
+
+def test_pods_deleted_together_are_released_although_that_ends_the_group() -> None:
+    abandoned, stopped = AbandonedPods(), [going(member(n, outside(n))) for n in range(3)]
+    assert released(abandoned, whole()) == []
+    for _ in range(3):
+        assert released(abandoned, stopped) == ["demo-0", "demo-1", "demo-2"]
+
+
+def test_old_metadata_entry_blocks_an_empty_server_until_its_pod_is_deleted() -> None:
+    two = peers(0, m0="ONLINE", m1="ONLINE")
+    survivors = [member(n, inside(n, two, metadata=KNOWN)) for n in range(2)]
+    empty = member(2, outside(7, last=0))
+    diagnosis = diagnose([*survivors, empty], True, False)
+    assert (diagnosis.status, len(diagnosis.online)) == ("ONLINE", 2)
+    assert "51606" in join_error(empty, diagnosis)
+    assert join_error(member(2, outside(2)), diagnosis) == ""
+    assert desired_metadata(KNOWN, [*survivors, empty], diagnosis, []) == KNOWN
+    remaining = desired_metadata(KNOWN, [*survivors, going(empty)], diagnosis, []).instances
+    assert {item.label for item in remaining} == {"demo-0", "demo-1"}
+
+
+def test_entry_of_a_released_pod_is_removed_although_the_group_still_lists_it() -> None:
+    members = [*whole()[:2], going(member(2, None, guarded=False, held=True), STOP_SECONDS)]
+    remaining = desired_metadata(KNOWN, members, diagnose(members, True, False), []).instances
+    assert {item.label for item in remaining} == {"demo-0", "demo-1"}
+
+
+def test_isolated_majority_changes_neither_the_status_nor_the_group() -> None:
+    alone = peers(0, m0="ONLINE", m1="UNREACHABLE", m2="UNREACHABLE")
+    members = [member(0, inside(0, alone, metadata=KNOWN)), member(1, None), member(2, None)]
+    diagnosis = diagnose(members, True, False)
+    before = observed_states(whole(), diagnose(whole(), True, False))
+    assert observed_states(members, diagnosis).items() <= before.items()
+    assert actions(members) == [] and choose_survivor(members, diagnosis) is None
 
 
 def test_two_groups_with_primaries_are_a_split_brain_and_block_joins() -> None:

@@ -37,6 +37,7 @@ def test_quorum_is_forced_on_the_survivor_once_another_server_is_back() -> None:
     dead = [member(n, None, running=False) for n in (0, 1)]
     assert chosen(*dead, left) == "", "Oracle's operator acts only when a server is back"
     assert chosen(dead[0], member(1, outside(1)), left) == "demo-2"
+    assert chosen(dead[0], going(member(1, None, running=False, held=True)), left) == "demo-2"
     assert chosen(member(0, outside(0)), member(1, outside(1)), left) == "demo-2"
     assert chosen(member(0, None, running=True), member(1, outside(1)), left) == "", (
         "the unresponsive server might be in the group"

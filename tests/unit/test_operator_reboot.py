@@ -5,10 +5,18 @@ from __future__ import annotations
 import itertools
 
 import pytest
-from operator_help import gtids, inside, member, outside, peers, uuid
+from operator_help import address, gtids, inside, member, outside, peers, uuid
 
+from tiphys.local.innodbcluster.metadata import ClusterMetadata, Instance
 from tiphys.local.operator.member import Member
-from tiphys.local.operator.reboot import SILENT_SERVER_TIMEOUT, BootstrapIntent, StartGroup, Wait, choose_seed
+from tiphys.local.operator.reboot import (
+    SILENT_SERVER_TIMEOUT,
+    BootstrapIntent,
+    StartGroup,
+    Wait,
+    choose_seed,
+    reboot_error,
+)
 
 
 def decide(
@@ -50,14 +58,20 @@ def test_running_but_unresponsive_server_blocks_the_bootstrap() -> None:
     assert decide(members, outage=SILENT_SERVER_TIMEOUT * 100) == "wait"
 
 
-def test_majority_bootstraps_without_a_dead_server_after_a_timeout() -> None:
-    dead = member(2, None, running=False)
-    two = [member(0, outside(0)), member(1, outside(1)), dead]
-    assert decide(two, outage=SILENT_SERVER_TIMEOUT / 2) == "wait"
-    assert decide(two, outage=SILENT_SERVER_TIMEOUT + 1) == "demo-0"
-    # Here, the third server's pod no longer exists.
-    assert decide(two[:2], outage=SILENT_SERVER_TIMEOUT + 1) == "demo-0"
-    assert decide([member(0, outside(0)), dead], outage=SILENT_SERVER_TIMEOUT * 100) == "wait"
+@pytest.mark.parametrize("outage", [1.0, SILENT_SERVER_TIMEOUT * 100])
+def test_group_is_not_rebooted_without_a_server_that_cannot_start(outage: float) -> None:
+    two = [member(0, outside(0)), member(1, outside(1))]
+    for third in ([member(2, None, running=False)], [member(2, None, running=False, deleting=5.0)], []):
+        decision = choose_seed([*two, *third], 3, True, None, outage)
+        assert isinstance(decision, Wait)
+        assert decision.stuck == (outage > SILENT_SERVER_TIMEOUT)
+
+
+def test_empty_server_makes_the_reboot_fail_only_if_the_metadata_lists_its_pod() -> None:
+    listed = ClusterMetadata("c", frozenset(Instance(uuid(n), address(n), f"demo-{n}") for n in range(3)))
+    seed = member(0, outside(0, metadata=listed))
+    assert "51002" in reboot_error(seed, [seed, member(1, outside(1)), member(2, outside(7, last=0))])
+    assert reboot_error(seed, [seed, member(1, outside(1)), member(3, outside(3, last=0))]) == ""
 
 
 @pytest.mark.parametrize("state", ["ONLINE", "RECOVERING"])
@@ -76,8 +90,6 @@ def test_an_unfinished_bootstrap_blocks_while_its_server_is_silent() -> None:
     answering = [member(0, outside(0)), member(1, outside(1))]
     assert decide([*answering, member(2, None, running=True)], intent=intent, outage=1e6) == "wait"
     assert decide([*answering, member(2, outside(2))], intent=intent) == "demo-0"
-    # The server that was chosen to bootstrap has exited, so any group that it started is gone too.
-    assert decide([*answering, member(2, None, running=False)], intent=intent, outage=1e6) == "demo-0"
     # While another server's bootstrap is unfinished, even the first server of a new cluster must wait.
     fresh = [member(0, outside(0, last=0)), member(2, None, running=True)]
     assert decide(fresh, created=False, intent=intent) == "wait"
@@ -86,6 +98,7 @@ def test_an_unfinished_bootstrap_blocks_while_its_server_is_silent() -> None:
 def test_deleted_pod_is_not_chosen_but_can_block_the_bootstrap() -> None:
     gone = member(2, outside(2, last=12), deleting=1.0)
     assert decide([member(0, outside(0)), member(1, outside(1)), gone], outage=1e6) == "wait"
+    assert decide([member(0, outside(0)), member(1, outside(1)), member(2, outside(2), deleting=1.0)]) == "demo-0"
     silent = member(2, None, running=True, deleting=1.0)
     assert decide([member(0, outside(0)), member(1, outside(1)), silent], outage=1e6) == "wait"
 
@@ -123,5 +136,5 @@ def test_no_combination_of_states_creates_a_second_group_or_loses_data() -> None
             assert not any(m.view is None and m.running for m in members)
             assert decision.member.view is not None
             assert all(decision.member.view.gtids.contains(m.view.gtids) for m in members if m.view)
-            assert sum(m.view is not None and m.deleting is None for m in members) >= 2
+            assert sum(m.view is not None for m in members) == 3
     assert started > 50

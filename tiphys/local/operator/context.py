@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from tiphys.local.api.client import Kube
-from tiphys.local.api.errors import ApiError
+from tiphys.local.api.errors import ApiError, NotFound
 from tiphys.local.api.informer import Informer, Key
 from tiphys.local.api.objects import decode_secret
 from tiphys.local.innodbcluster import names
@@ -95,9 +95,14 @@ class ClusterContext:
         return account(await self._secret("backup"), "backupUsername", "backupPassword")
 
     async def _secret(self, suffix: str) -> dict[str, str]:
-        if suffix not in self._secrets:
+        """Read a Secret for each operation, as Oracle's operator does, so that a new password takes effect at once."""
+        try:
             secret = await self.kube.get("secrets", f"{self.key[1]}-{suffix}", self.key[0])
             self._secrets[suffix] = decode_secret(secret)
+        except NotFound:
+            # If the cluster is being deleted, its Secrets may be removed before its pods. Use the last copy.
+            if suffix not in self._secrets:
+                raise
         return self._secrets[suffix]
 
     async def in_thread(self, function: Callable[..., Any], *args: Any) -> Any:

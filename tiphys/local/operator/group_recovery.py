@@ -26,11 +26,16 @@ log = logging.getLogger(__name__)
 END_GROUP = "end-group"
 """Key in `ClusterContext.tasks` for the task that stops a stuck replication group."""
 
+REBOOT_RETRY_SECONDS = 70.0
+"""Interval between the reboots that MySQL Shell rejects, as observed with Oracle's operator."""
+
 
 class GroupRecovery:
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
         self._outage_since: float | None = None
+        self._was_offline = False
+        self._retry_at = 0.0
 
     async def start_group(
         self,
@@ -48,10 +53,13 @@ class GroupRecovery:
         context, meta = self._context, cluster["metadata"]
         text = (meta.get("annotations") or {}).get(names.ANNOTATION_BOOTSTRAP)
         if diagnosis.group is not None:
-            self._outage_since = None
             if text:
                 await self._save_intent(spec, None)
+            elif self._was_offline:
+                await self._adopt_group(spec)
+            self._outage_since, self._was_offline, self._retry_at = None, False, 0.0
             return
+        self._was_offline |= diagnosis.status.startswith("OFFLINE")
         if self._outage_since is None:
             self._outage_since = time.monotonic()
         intent = reboot.BootstrapIntent(**json.loads(text)) if text else None
@@ -70,6 +78,9 @@ class GroupRecovery:
         if refusal := context.channels.reason(member, pod):
             await context.reporter.record_event(cluster, "CannotReboot", refusal, "Warning")
             return
+        if created and (shell_error := reboot.reboot_error(member, members)):
+            await self._report_failed_reboot(cluster, member, shell_error)
+            return
         await self._save_intent(spec, reboot.BootstrapIntent(member.uid, member.view.uuid), meta["resourceVersion"])
         reason, verb = ("Rebooting", "Restoring OFFLINE") if created else ("CreateCluster", "Creating")
         await context.reporter.record_event(cluster, reason, f"{verb} cluster at {member.name}")
@@ -82,6 +93,20 @@ class GroupRecovery:
             text = f"Bootstrapping the group on {member.name} failed: {error}"
             await context.reporter.record_event(cluster, "BootstrapFailed", text, "Warning")
         context.wake.set()
+
+    async def _report_failed_reboot(self, cluster: Object, seed: Member, error: str) -> None:
+        if time.monotonic() < self._retry_at:
+            return
+        self._retry_at = time.monotonic() + REBOOT_RETRY_SECONDS
+        await self._context.reporter.record_event(cluster, "Rebooting", f"Restoring OFFLINE cluster at {seed.name}")
+        # Oracle's operator only logs this error, so its Events suggest that the reboot is in progress.
+        log.warning("task-failed", extra={"cluster": self._context.key[1], "task": "reboot", "error": error})
+
+    async def _adopt_group(self, spec: ClusterSpec) -> None:
+        """Update the pod labels and Routers for a group that a user has bootstrapped, as after a reboot."""
+        self._context.monitor.reset()
+        patch = {"metadata": {"annotations": {names.ANNOTATION_REBOOT: f"{time.time():.0f}"}}}
+        await self._context.kube.patch("innodbclusters", spec.name, patch, spec.namespace)
 
     async def _save_intent(
         self, spec: ClusterSpec, intent: reboot.BootstrapIntent | None, version: str | None = None

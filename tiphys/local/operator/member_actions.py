@@ -15,6 +15,7 @@ from tiphys.local.operator.diagnose import Diagnosis
 from tiphys.local.operator.group_recovery import END_GROUP
 from tiphys.local.operator.member import Member
 from tiphys.local.operator.publish import add_finalizer, remove_finalizers
+from tiphys.local.operator.registration import join_error
 
 
 class MemberActions:
@@ -93,6 +94,9 @@ class MemberActions:
         method = " by cloning" if clone else ""
         await context.reporter.record_event(cluster, reason, f"{verb} {member.name} to cluster{method}")
         await add_finalizer(context.kube, "pods", pod, names.FINALIZER_MEMBER)
+        if error := join_error(member, diagnosis):
+            context.rejoins.note_failure(member.uid, 0.0, refused=False)
+            raise group.GroupError(error)
         context.reporter.expect_member(member.uid)
         if not action.rejoin:
             context.registrations.joins(member.view.uuid, diagnosis.primary)

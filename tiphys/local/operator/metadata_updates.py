@@ -30,8 +30,8 @@ def desired_metadata(
     """Return the desired contents of the cluster metadata.
 
     A new server is added once its registration delay has passed. Its entry is kept as long as its pod exists, even if
-    the server is unresponsive. If the pod is being deleted, the entry is removed as soon as the server has left the
-    group.
+    the server is unresponsive or was replaced by an empty one. If the pod is being deleted, the entry is removed as
+    soon as the server has left the group, or when the operator stops waiting for that.
 
     Args:
         due: UUIDs of the new members that are due for registration (see `Registrations.due`).
@@ -41,11 +41,12 @@ def desired_metadata(
     by_label = {item.label: item for item in current.instances}
     instances = set()
     for member in members:
-        old = by_uuid.get(member.view.uuid) if member.view else by_label.get(member.name)
-        if member.view and member.view.uuid in states and (old or member.view.uuid in due):
-            instances.add(Instance(member.view.uuid, member.address, member.name))
-        elif old and (member.deleting is None or old.uuid in states):
-            instances.add(Instance(old.uuid, member.address, member.name) if member.view else old)
+        uuid = member.view.uuid if member.view else ""
+        old = by_uuid.get(uuid) or by_label.get(member.name)
+        if uuid in states and (uuid in by_uuid or uuid in due):
+            instances.add(Instance(uuid, member.address, member.name))
+        elif old and (member.deleting is None or (old.uuid in states and member.guarded)):
+            instances.add(Instance(uuid, member.address, member.name) if uuid == old.uuid else old)
     routers = {
         RouterInstance(router_id(pod["metadata"]["uid"]), pod["metadata"]["name"], pod["status"]["podIP"])
         for pod in router_pods

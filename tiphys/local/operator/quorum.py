@@ -3,7 +3,7 @@
 On NO_QUORUM, Oracle's operator forces a quorum from the largest remaining partition without comparing GTID sets
 (`repair_cluster` in mysqloperator/controller/innodbcluster/cluster_controller.py, 9.1). If a server outside that
 partition has additional transactions, the group loses them and the server cannot rejoin automatically. The repair runs
-when a server restarts (`on_pod_restarted`), unless any server's state is unknown (NO_QUORUM_UNCERTAIN).
+when a server restarts or a pod is deleted, unless any server's state is unknown (NO_QUORUM_UNCERTAIN).
 """
 
 from __future__ import annotations
@@ -26,8 +26,9 @@ def choose_survivor(members: Sequence[Member], diagnosis: Diagnosis) -> Member |
     if diagnosis.status != "NO_QUORUM":
         return None
     has_returned = any(m.view and not m.view.in_group and not m.view.starting and not m.view.rejoining for m in members)
+    was_deleted = any(m.deleting is not None and m.held and not m.running for m in members)
     online = [m for m in members if m.view and m.view.state == "ONLINE" and m.deleting is None]
-    if not has_returned or not online:
+    if not (has_returned or was_deleted) or not online:
         return None
     return max(online, key=lambda m: (_reachable_count(m), -m.ordinal))
 

@@ -4,6 +4,8 @@ Two bootstraps would create two groups that both accept writes. The operator the
 that no group is running, and it chooses a server that has every transaction. The choice is recorded in the annotation
 `names.ANNOTATION_BOOTSTRAP` before the bootstrap starts. This keeps a restarted operator from choosing a second server
 while the first is still bootstrapping.
+
+Like Oracle's operator, it reboots a group only if every pod responds, however long that takes.
 """
 
 from __future__ import annotations
@@ -14,7 +16,7 @@ from dataclasses import dataclass
 from tiphys.local.operator.member import Member
 
 SILENT_SERVER_TIMEOUT = 120.0
-"""Seconds to wait for all stopped servers to start again. After that, a majority is enough to reboot the group."""
+"""Seconds to wait for all stopped servers to start again before reporting that the group cannot be rebooted."""
 
 
 @dataclass(frozen=True)
@@ -77,11 +79,20 @@ def choose_seed(
         )
     if missing:
         names = ", ".join(name for name, _ in missing)
-        if outage_seconds < SILENT_SERVER_TIMEOUT:
-            return Wait(f"waiting up to {SILENT_SERVER_TIMEOUT:.0f} s for {names} to respond")
-        if 2 * len(candidates) <= expected:
-            return Wait(f"{names} missing; {len(candidates)} of {expected} servers are not a majority", stuck=True)
+        stuck = outage_seconds >= SILENT_SERVER_TIMEOUT
+        return Wait(f"the group is rebooted only if every pod responds, but there is no response from {names}", stuck)
     return _most_advanced(candidates, members)
+
+
+def reboot_error(seed: Member, members: Sequence[Member]) -> str:
+    """Return the error with which MySQL Shell would fail to reboot the group from `seed`, or an empty string.
+
+    The reboot fails if a server in the cluster metadata was replaced by an empty one (observed with 9.3.0-2.2.4).
+    """
+    metadata = seed.view.metadata if seed.view else None
+    labels = {instance.label for instance in metadata.instances} if metadata else set()
+    empty = ", ".join(member.name for member in members if member.view and member.view.empty and member.name in labels)
+    return empty and f"MySQL Shell error 51002: the cluster metadata lists {empty}, which is now an empty server"
 
 
 def _blocked_by(intent: BootstrapIntent | None, members: Sequence[Member]) -> Wait | None:
@@ -96,17 +107,9 @@ def _blocked_by(intent: BootstrapIntent | None, members: Sequence[Member]) -> Wa
 
 def _missing(members: Sequence[Member], expected: int) -> list[tuple[str, bool]]:
     """Return the servers that did not respond, each as its name and whether its mysqld process is running."""
-    by_ordinal = {member.ordinal: member for member in members if member.deleting is None}
-    missing = []
-    for ordinal in range(expected):
-        member = by_ordinal.get(ordinal)
-        if member is None:
-            missing.append((f"ordinal {ordinal}", False))
-        elif member.view is None or not member.configured:
-            missing.append((member.name, member.running))
-    # Also report a terminating pod whose server does not respond. That server may still be in a running group.
-    missing += [(m.name, True) for m in members if m.deleting is not None and m.running and m.view is None]
-    return missing
+    ordinals = {member.ordinal for member in members}
+    missing = [(f"ordinal {ordinal}", False) for ordinal in range(expected) if ordinal not in ordinals]
+    return missing + [(m.name, m.running) for m in members if m.view is None or not m.configured]
 
 
 def _most_advanced(candidates: Sequence[Member], members: Sequence[Member]) -> StartGroup | Wait:
@@ -115,6 +118,8 @@ def _most_advanced(candidates: Sequence[Member], members: Sequence[Member]) -> S
     for candidate in sorted(candidates, key=lambda m: m.ordinal):
         if all(candidate.view.gtids.contains(other.view.gtids) for other in answered if candidate.view and other.view):
             return StartGroup(candidate)
+    if leaving := [m.name for m in answered if m.deleting is not None]:
+        return Wait(f"{', '.join(leaving)} is being deleted and might have newer data")
     counts = ", ".join(f"{m.name} {len(m.view.gtids)}" for m in answered if m.view)
     return Wait(
         "the servers have diverged, so a reboot from any of them would lose transactions (transaction counts: "

@@ -89,6 +89,19 @@ class Registrations:
         return now - newcomer.online_since >= self._register_seconds
 
 
+def join_error(member: Member, diagnosis: Diagnosis) -> str:
+    """Return the error with which MySQL Shell would refuse to add a server to the cluster, or an empty string.
+
+    A pod always has the same server_id. If its volume was replaced but the operator did not handle the pod's deletion,
+    the old server's metadata entry still has that server_id. Deleting the pod again removes the entry.
+    """
+    if member.view and any(
+        item.label == member.name and item.uuid != member.view.uuid for item in diagnosis.registered
+    ):
+        return f"MySQL Shell error 51606: an old entry in the cluster metadata has the server_id of {member.name}"
+    return ""
+
+
 def is_blind(diagnosis: Diagnosis) -> bool:
     """Return whether the primary is missing from the metadata, in which case the operator cannot find the cluster."""
     registered = {item.uuid for item in diagnosis.registered}
