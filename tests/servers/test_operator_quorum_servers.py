@@ -18,6 +18,8 @@ from platform_help import own_subnet
 from waiting import eventually
 
 from steps.clients.mysql.connection import close, query
+from steps.cluster.health import read_outage
+from steps.cluster.topology import majority_topology, read_views
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.sql import SqlError
 from tiphys.local.operator import group, quorum
@@ -149,6 +151,13 @@ def test_group_stuck_on_an_old_incarnation_is_detected_and_restarts_without_loss
         with pytest.raises(SqlError, match="4118|majority"):
             rows(left, f"SET GLOBAL group_replication_force_members='127.0.0.1:{left.group_port}'")
         assert not names_old_incarnation(left.address, admin, 30)
+        monkeypatch.setattr(read_outage, "STUCK_SECONDS", 1)
+
+        def is_reported_as_stuck() -> bool:
+            topology = majority_topology("demo", 2, *read_views({"demo-0": left.address}, ROOT))
+            return read_outage.is_stuck_alone(topology, ROOT, 5.0)
+
+        assert not is_reported_as_stuck()
 
         def try_to_join() -> None:
             with pytest.raises(SqlError):
@@ -157,6 +166,7 @@ def test_group_stuck_on_an_old_incarnation_is_detected_and_restarts_without_loss
         trying = threading.Thread(target=try_to_join, daemon=True)
         trying.start()
         eventually(lambda: names_old_incarnation(left.address, admin, 30), "the join to be rejected", interval=0.1)
+        eventually(is_reported_as_stuck, "check-cluster to notice")
         joiner.kill()  # Kill the joiner, because its attempt would take a minute to time out.
         trying.join(60)
         joiner.start()

@@ -12,11 +12,15 @@ from steps.backups.catalog.verifications import Verification
 from steps.backups.status.backups import backup_status, judge_backups, read_backups
 from steps.cluster.health.facts import Facts, OpenRestore, Queues, Route
 from steps.cluster.health.finding import Finding, health
-from steps.cluster.health.members import judge_pods
+from steps.cluster.health.members import SINGLE, judge_mode, judge_pods
+from steps.cluster.health.outage import Outage
+from steps.cluster.health.servers import Server
 from steps.cluster.operator.pending_work import PendingWork
-from steps.cluster.topology import Topology
+from steps.cluster.topology import Topology, View
 from steps.runs.inspection.judge import judge_facts
 from tiphys.runs.backups import omitted_lines
+
+REPAIR = "tiphys submit repair-cluster -p cluster=demo"
 
 
 def bad(facts: Facts) -> dict[str, Finding]:
@@ -64,10 +68,10 @@ def test_too_many_connections_is_not_reported_as_lost_quorum() -> None:
 
 def test_member_missing_from_the_metadata_is_reported_with_a_remedy() -> None:
     second = bad(replace(GOOD, pending=PendingWork(("demo-1",))))["metadata"]
-    assert second.severity == "warning" and "kubectl exec -it demo-2 -c sidecar" in second.run
+    assert second.severity == "warning" and second.run.endswith(REPAIR)
     first = bad(replace(GOOD, pending=PendingWork(("demo-0", "demo-1"), primary_unregistered=True)))["metadata"]
     assert (first.severity, first.seen) == ("critical", "the primary, demo-0, is missing from the cluster metadata")
-    assert first.run.startswith("run switch-primary with to=demo-2") and "rescan" in first.run
+    assert first.run == f"run: {REPAIR}"
     unread = {item.check: item.severity for item in judge_facts(replace(GOOD, pending=PendingWork(error="refused")))}
     assert unread["metadata"] == "unknown"
 
@@ -119,7 +123,27 @@ def test_abandoned_pod_is_reported_with_the_command_to_release_it() -> None:
         GOOD, pods=["pod demo-1 has ended", "pod demo-10 waits"], abandoned_pods={"demo-1": "kubectl patch"}
     )
     runs = [each.run for each in judge_pods(facts)]
-    assert runs == ["kubectl patch", "run kubectl describe on that pod"]
+    assert runs == [f"run: {REPAIR}; or release the pod with: kubectl patch", "run kubectl describe on that pod"]
+    assert judge_pods(replace(facts, topology=Topology("demo", 3)))[0].run == f"run: {REPAIR}"
+
+
+def test_group_without_a_quorum_is_reported_with_its_obstacle() -> None:
+    down = replace(GOOD, topology=Topology("demo", 3), outage=Outage(("demo-2 cannot start",)))
+    assert "because demo-2 cannot start" in bad(down)["quorum"].run and bad(down)["quorum"].run.endswith(REPAIR)
+
+
+def test_stuck_group_of_one_is_reported_with_the_repair() -> None:
+    found = bad(replace(GOOD, topology=topology("ONLINE", expected=3), stuck_alone=True))["members"]
+    assert (found.severity, found.run) == ("critical", f"run: {REPAIR}")
+
+
+def test_member_left_in_multi_primary_mode_is_reported_with_the_repair() -> None:
+    group = replace(topology("ONLINE", "ONLINE", expected=3), views={"demo-0": View("u0", ())})
+    modes = {"demo-0": "ON", "demo-1": "ON", "demo-2": "OFF"}
+    servers = [Server(pod, datetime.now(UTC), settings={SINGLE: mode}) for pod, mode in modes.items()]
+    (found,) = judge_mode(servers, group)
+    assert (found.seen, found.run) == ("left in multi-primary mode: demo-2", f"run: {REPAIR}")
+    assert judge_mode(servers[:2], group) == []
 
 
 def test_unreadable_facts_are_reported_as_unknown() -> None:

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from steps.cluster.cluster_set import ClusterSet
+from steps.cluster.health.outage import Outage
 from steps.cluster.operator.pending_work import PendingWork
 from steps.cluster.topology import Member, Topology
 
@@ -65,6 +66,8 @@ class Facts:
         abandoned_pods: Commands that remove the finalizers of stuck terminating server pods, keyed by pod name.
         each_router: Result of connecting to each ready Router's read-write port, keyed by pod name.
         pending: The operator's pending operations on the servers.
+        outage: The reasons why the operator cannot restore the group, if it has no quorum.
+        stuck_alone: Whether the group has one member, which waits for the vote of a member that died while joining.
     """
 
     name: str
@@ -84,6 +87,8 @@ class Facts:
     each_router: Mapping[str, Route] = field(default_factory=dict)
     pending: PendingWork = field(default_factory=PendingWork)
     cluster_set: ClusterSet = field(default_factory=ClusterSet)
+    outage: Outage = field(default_factory=Outage)
+    stuck_alone: bool = False
 
     @property
     def writers_by_mode(self) -> tuple[Member, ...]:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from steps.cluster.health.facts import Facts
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, unknown
+from steps.cluster.health.outage import repair_command
 from steps.cluster.health.servers import Server
 from steps.cluster.locks import multi_primary
 from steps.cluster.topology import Topology
@@ -30,7 +31,7 @@ def judge_members(facts: Facts) -> list[Finding]:
                 CRITICAL,
                 topology.summary() + (f" ({reasons})" if reasons else ""),
                 "the group has no quorum, so the cluster cannot accept writes",
-                "check the server pods; after a complete outage, the operator reboots the group",
+                facts.outage.advice(facts.name),
             )
         ]
     findings = [Finding("quorum", OK, topology.summary())]
@@ -43,13 +44,25 @@ def judge_members(facts: Facts) -> list[Finding]:
                 CRITICAL,
                 "the majority of members does not report a single ONLINE primary",
                 "writes are blocked until a primary is elected",
-                "run check-cluster again in 30 seconds; if there is still no primary, check the server pods",
+                "run check-cluster again in 30 seconds; if there is still no primary, run: "
+                f"{repair_command(facts.name)}",
             )
         )
     else:
         findings.append(Finding("primary", OK, topology.primary.pod or topology.primary.host))
     missing = topology.expected - topology.online
-    if missing > 0:
+    if facts.stuck_alone:
+        findings.append(
+            Finding(
+                "members",
+                CRITICAL,
+                f"{topology.summary()}; the group rejects a joining member with 'Old incarnation found'",
+                "the only member waits for the vote of a member that died while joining, so writes hang, and the "
+                "operator does not repair this",
+                f"run: {repair_command(facts.name)}",
+            )
+        )
+    elif missing > 0:
         spare = (topology.online - 1) // 2
         findings.append(
             Finding(
@@ -59,7 +72,7 @@ def judge_members(facts: Facts) -> list[Finding]:
                 f"{missing} of {topology.expected} members missing; the group can tolerate "
                 f"{count(spare, 'more failure')}",
                 "check the pods that are not ready and the operator's log; if a member cannot rejoin because its data "
-                "is damaged, run rebuild-member",
+                "is damaged or its volume was replaced, run rebuild-member",
             )
         )
     if topology.expected % 2 == 0 or topology.expected < 3:
@@ -87,11 +100,20 @@ def judge_members(facts: Facts) -> list[Finding]:
 
 
 def judge_mode(servers: Sequence[Server], topology: Topology) -> list[Finding]:
-    """Warn if the group is in multi-primary mode, in which the operator cannot recover failed members."""
+    """Warn if the group or an absent member is in multi-primary mode, in which the operator cannot rejoin members."""
     online = {member.pod for member in topology.members if member.state == "ONLINE"}
-    primaries = sorted(
-        server.pod for server in servers if server.pod in online and server.settings.get(SINGLE) == "OFF"
-    )
+    in_multi_primary_mode = sorted(server.pod for server in servers if server.settings.get(SINGLE) == "OFF")
+    primaries = [pod for pod in in_multi_primary_mode if pod in online]
+    if in_multi_primary_mode and not primaries and topology.primary and topology.primary.pod in topology.views:
+        return [
+            Finding(
+                "mode",
+                WARNING,
+                f"left in multi-primary mode: {', '.join(in_multi_primary_mode)}",
+                "the group is in single-primary mode and rejects a member that has the other mode (error 3092)",
+                f"run: {repair_command(topology.cluster)}",
+            )
+        ]
     if not primaries:
         return []
     advice = "run set-topology with mode=single-primary"
@@ -153,13 +175,7 @@ def judge_metadata(facts: Facts) -> list[Finding]:
     if not pending.unregistered:
         return [Finding("metadata", OK, "all members are registered")]
     missing = ", ".join(pending.unregistered)
-    registered = next(
-        (member.pod for member in facts.topology.secondaries if member.pod not in pending.unregistered), ""
-    )
-    repair = (
-        f"kubectl exec -it {registered or 'POD'} -c sidecar -- mysqlsh --py root@127.0.0.1:3306 "
-        "-e \"dba.get_cluster().rescan({'addUnmanaged': True})\""
-    )
+    repair = repair_command(facts.name)
     if not pending.primary_unregistered:
         return [
             Finding(
@@ -171,10 +187,6 @@ def judge_metadata(facts: Facts) -> list[Finding]:
                 f"run check-cluster again in two minutes; if the member is still missing, run: {repair}",
             )
         ]
-    switch = (
-        f"run switch-primary with to={registered} and measure=false; if the member is still missing two minutes "
-        "later, run: "
-    )
     return [
         Finding(
             "metadata",
@@ -182,7 +194,7 @@ def judge_metadata(facts: Facts) -> list[Finding]:
             f"the primary, {facts.topology.primary.pod}, is missing from the cluster metadata",
             "Routers send no connections to the primary, so no client can write, and the operator cannot rejoin "
             "failed members",
-            f"{switch if registered else ''}{repair}",
+            f"run: {repair}",
         )
     ]
 
@@ -217,7 +229,9 @@ def judge_pods(facts: Facts) -> list[Finding]:
             (command for pod, command in facts.abandoned_pods.items() if reason.startswith(f"pod {pod} ")), ""
         )
         # Operator 9.1.0-2.2.2 leaves a pod in Terminating if its `on_pod_delete` sees two primaries during a failover.
-        # For a stuck pod, recommend removing its finalizers. The operator then rejoins the member to the group.
+        # It does the same while the group is down, but then removing the finalizers does not restore the group.
         stuck_impact = "the operator has stopped handling this pod, and the member will not recover automatically"
-        findings.append(Finding("pods", WARNING, reason, stuck_impact if release else impact, release or advice))
+        by_hand = f"; or release the pod with: {release}" if facts.topology.quorum else ""
+        repair = f"run: {repair_command(facts.name)}{by_hand}"
+        findings.append(Finding("pods", WARNING, reason, *((stuck_impact, repair) if release else (impact, advice))))
     return findings

@@ -18,6 +18,7 @@ from steps.clients.mysql.connection import (
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.health.facts import Facts, OpenRestore, Queues, Route, several_primaries
+from steps.cluster.health.read_outage import is_stuck_alone, read_outage
 from steps.cluster.topology import QUEUES_SQL, Topology, executed_gtids, server_addresses
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import StepError
@@ -93,6 +94,8 @@ def read_facts_of_snapshot(
         restores=restores,
         pending=snapshot.pending,
         cluster_set=snapshot.cluster_set,
+        outage=read_outage(snapshot, credentials, timeout),
+        stuck_alone=is_stuck_alone(snapshot.topology, credentials, timeout),
         each_router={
             pod: read_route(ip, ROUTER_RW_PORT, credentials, timeout)
             for pod, ip in sorted(ready.items())

@@ -34,6 +34,12 @@ _EVENTS = [
         ("Preempted", "", Kind.EVICTED, "preempted"),
     )
 ]
+_STARTUP_FAILURES = {
+    Kind.DISK_FULL: "its disk is full",
+    Kind.CRASHED: "mysqld crashes",
+    Kind.START_FAILED: "mysqld aborts with an error",
+}
+_DAMAGED = re.compile(r"[Cc]orrupt|[Cc]hecksum mismatch|Failed to initialize DD Storage Engine")
 _DISRUPTIONS = {"DeletionByTaintManager": Kind.NODE_LOST, "DeletionByPodGC": Kind.NODE_LOST}
 
 
@@ -114,6 +120,17 @@ def _explain_exit(ended: Object, lines: Sequence[error_log.Line]) -> tuple[Kind,
     if code == 0:
         return Kind.SHUT_DOWN, "", [*map(str, matching("Received SHUTDOWN") + matching(".*: Shutdown complete"))]
     return Kind.UNKNOWN, f"exit code {code}", []
+
+
+def startup_failures(evidence: Evidence) -> dict[str, str]:
+    """Describe the last failure of each server whose log shows why it exited, by pod name. No log is quoted."""
+    failures = {}
+    for sign, _ in sorted(_exits(evidence), key=lambda found: found[0].at):
+        if sign.kind is Kind.START_FAILED and any(map(_DAMAGED.search, sign.proof)):
+            failures[sign.pod] = "InnoDB cannot read its data files"
+        else:
+            failures[sign.pod] = _STARTUP_FAILURES.get(sign.kind, "")
+    return failures
 
 
 def _rebooted_node(evidence: Evidence, pod: Object, at: datetime) -> str:

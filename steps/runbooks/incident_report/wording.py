@@ -7,9 +7,12 @@ from __future__ import annotations
 
 from datetime import datetime
 
+from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tls import SETTING
+from steps.cluster.health.outage import explain_outage, repair_command
 from steps.runbooks.incident_report.cause import Cause
 from steps.runbooks.incident_report.evidence import Evidence
+from steps.runbooks.incident_report.pod_signs import startup_failures
 from steps.runbooks.incident_report.signs import Kind
 
 _TEXTS = {
@@ -159,7 +162,16 @@ def advice(cause: Cause, evidence: Evidence) -> str:
         caution = "Then run incident-report again. Until then, do not restart servers or delete pods or volumes."
         parts[:0] = [evidence.tls_advice, caution]
     elif not evidence.primaries:
-        parts.insert(0, "Do not delete pods or volumes: the operator restarts the group once the servers respond.")
+        parts[:0] = ["Do not delete pods or volumes.", _outage_advice(evidence)]
     elif len(evidence.online) < len(evidence.expected_pods):
         parts.append("Do not restart or drain another member until check-cluster shows all of them ONLINE.")
     return " ".join(parts)
+
+
+def _outage_advice(evidence: Evidence) -> str:
+    """Return the sentences that say whether to wait for the operator or to repair the cluster."""
+    executed = {pod: GtidSet.parse(member.executed) for pod, member in evidence.members.items()}
+    outage = explain_outage(evidence.topology, evidence.servers, executed, evidence.at, startup_failures(evidence))
+    command = repair_command(evidence.cluster)
+    text = outage.advice(evidence.cluster).replace(command, f"`{command}`")
+    return f"{text[0].upper()}{text[1:]}."

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.divergence import ADVICE, MemberComparison
+from steps.cluster.health.outage import Outage, repair_command
 from steps.cluster.options import accepted_findings
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.topology import Member, Topology
@@ -40,6 +41,7 @@ class Facts:
         errant: Transactions that the primary lacks, by pod. It covers the member and the possible donors.
         donor_comparison: Result of comparing the possible donors with each other.
         own_comparison: Result of comparing the member with the primary.
+        outage: The reasons why the operator cannot restore the group, if it has no quorum.
     """
 
     topology: Topology
@@ -53,6 +55,7 @@ class Facts:
     errant: Mapping[str, GtidSet] = field(default_factory=dict)
     donor_comparison: MemberComparison = field(default_factory=MemberComparison)
     own_comparison: MemberComparison = field(default_factory=MemberComparison)
+    outage: Outage = field(default_factory=Outage)
 
     @property
     def own_errant(self) -> GtidSet:
@@ -165,9 +168,10 @@ def _role_refusal(facts: Facts) -> str:
     if sum(member.role == "PRIMARY" for member in topology.members) > 1:
         return "the group is in multi-primary mode: run set-topology with mode=single-primary first"
     if topology.primary is None or topology.primary.pod not in topology.views:
+        election = f"wait a minute for the election; if there is still none, run: {repair_command(topology.cluster)}"
         return (
-            f"the group has no primary that responds ({topology.summary()}), so {pod} may hold the latest data: run "
-            "check-cluster"
+            f"the group has no primary that responds ({topology.summary()}), so {pod} may hold the latest data: "
+            f"{election if topology.quorum else facts.outage.advice(topology.cluster)}"
         )
     if topology.primary.pod == pod:
         return f"{pod} is the primary: run switch-primary first"

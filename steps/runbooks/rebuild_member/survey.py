@@ -11,6 +11,7 @@ from steps.clients.mysql.held_gtids import held_gtids
 from steps.cluster.client import Kube
 from steps.cluster.divergence import MemberComparison, compare_members
 from steps.cluster.health.read_facts import beyond_primary
+from steps.cluster.health.read_outage import read_outage
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.locks.record import ClusterLock, read_annotation
 from steps.cluster.operator.old_volumes import claim_of
@@ -62,6 +63,7 @@ def read_facts(
         # Keep only the error's first sentence, because the driver appends advice to its timeout message.
         silence=" ".join(silence.split()).partition(". ")[0],
         errant=errant,
+        outage=read_outage(snapshot, credentials),
     )
 
 
