@@ -45,8 +45,8 @@ def operator_log(platform: Platform) -> str:
     return (platform.home / "logs/operator.log").read_text()
 
 
-def assert_advice(platform: Platform, obstacle: str) -> None:
-    """Assert that three runbooks name the obstacle and the repair, and that none says to wait."""
+def assert_advice(platform: Platform, obstacle: str) -> dict[str, str]:
+    """Assert that three runbooks name the obstacle and the repair. Return the outputs of the incident report."""
     runs = [
         platform.submit("check-cluster", cluster=NAME),
         platform.submit("incident-report", cluster=NAME, wait_seconds=0),
@@ -57,6 +57,8 @@ def assert_advice(platform: Platform, obstacle: str) -> None:
     for text in (quorum["run"], report["advice"], rebuild["plan"]):
         print(text)
         assert obstacle in text and COMMAND in text and "wait for the operator" not in text.lower()
+    print(report["summary"])
+    return report
 
 
 def test_outage_with_a_damaged_member_lasts_until_someone_repairs_it(platform: Platform, history: Changes) -> None:
@@ -65,7 +67,7 @@ def test_outage_with_a_damaged_member_lasts_until_someone_repairs_it(platform: P
     since = len(history.lines)
     crash(kube, NAME, PODS, damaged=[DAMAGED])
     wait_for(lambda: "cluster status OFFLINE 0" in history.lines[since:], "the status OFFLINE")
-    assert_advice(platform, f"{DAMAGED} cannot start")
+    assert "InnoDB cannot read its data files" in assert_advice(platform, f"{DAMAGED} cannot start")["advice"]
 
     kube.delete("persistentvolumeclaims", data_claim(DAMAGED))
     kube.delete("pods", DAMAGED, grace_seconds=1)

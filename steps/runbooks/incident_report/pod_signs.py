@@ -126,11 +126,19 @@ def startup_failures(evidence: Evidence) -> dict[str, str]:
     """Describe the last failure of each server whose log shows why it exited, by pod name. No log is quoted."""
     failures = {}
     for sign, _ in sorted(_exits(evidence), key=lambda found: found[0].at):
-        if sign.kind is Kind.START_FAILED and any(map(_DAMAGED.search, sign.proof)):
+        if sign.kind is Kind.START_FAILED and _reports_damage(evidence, sign):
             failures[sign.pod] = "InnoDB cannot read its data files"
         else:
             failures[sign.pod] = _STARTUP_FAILURES.get(sign.kind, "")
     return failures
+
+
+def _reports_damage(evidence: Evidence, sign: Sign) -> bool:
+    logs = [text for run, text in evidence.logs.items() if (run.pod, run.container) == (sign.pod, SERVER)]
+    lines = (line for text in logs for line in error_log.parse(sign.pod, text))
+    return any(
+        line.level == "error" and within(line.at, sign.at, 120, 5) and _DAMAGED.search(line.text) for line in lines
+    )
 
 
 def _rebooted_node(evidence: Evidence, pod: Object, at: datetime) -> str:
