@@ -100,7 +100,7 @@ def connect(
         ssl_disabled=not tls,
         allow_local_infile=local_infile,
         charset="utf8mb4",
-        conn_attrs={WORKFLOW_ATTRIBUTE: workflow} if workflow else {},
+        conn_attrs={WORKFLOW_ATTRIBUTE: workflow[:63]} if workflow else {},
         **timeouts,
     )
 

@@ -131,6 +131,16 @@ class Connection(MySQLConnection):
         self._trust, self._is_router = trust, is_router
         super().__init__(**options)
 
+    def _add_default_conn_attrs(self) -> None:
+        """Add the driver's connection attributes, except for those that a DBA is least likely to need.
+
+        The driver writes the total length in one byte, so a login fails if it exceeds 250. Without these three, there
+        is room for the longest names of a pod and a workflow.
+        """
+        super()._add_default_conn_attrs()
+        for name in ("_os", "_platform", "_client_license"):
+            self._conn_attrs.pop(name, None)
+
     def _do_handshake(self) -> None:
         """Read the server's greeting, and refuse to continue without TLS if the certificate must be verified.
 
