@@ -15,9 +15,9 @@ from steps.cluster.health.facts import Facts
 from steps.cluster.health.finding import health
 from steps.cluster.health.read_facts import KEYLESS_SQL, read_route
 from steps.cluster.topology import QUEUES_SQL, Topology, executed_gtids, majority_topology, read_views
+from steps.cluster.write_check import prove_write
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import Progress
-from steps.runbooks.deploy_cluster.write_check import prove_write
 from steps.runbooks.load_sample_data.data import BLOCK_ROWS, TABLES, plan_blocks
 from steps.runbooks.load_sample_data.load import DataSet, create_schema, inspect_schema, load
 from steps.runbooks.load_sample_data.step import LoadSampleDataOutputs, fill

@@ -36,11 +36,11 @@ from steps.cluster.spec.innodbcluster import (
 )
 from steps.cluster.spec.quota import fit_quota
 from steps.cluster.waiting import ClusterRejected, ClusterSnapshot, is_rejected, wait_until
+from steps.cluster.write_check import prove_write
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import Refused, Temporary
 from steps.core.log import log
 from steps.core.polling import now, poll_until
-from steps.runbooks.deploy_cluster.write_check import prove_write
 
 
 @dataclass(frozen=True)
