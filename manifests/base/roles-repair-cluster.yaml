@@ -1,0 +1,90 @@
+# Only for repair-cluster. reap needs nothing more for its rollback, which only runs SQL.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: tiphys-repairs
+  namespace: tiphys
+  labels:
+    app.kubernetes.io/part-of: tiphys
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tiphys-repairs
+  labels:
+    app.kubernetes.io/part-of: tiphys
+rules:
+  # Patch sets the cluster lock.
+  - apiGroups: ["mysql.oracle.com"]
+    resources: ["innodbclusters"]
+    verbs: ["get", "list", "patch"]
+  # The root password, and the address of the Routers.
+  - apiGroups: [""]
+    resources: ["secrets", "services"]
+    verbs: ["get"]
+  # Patch removes the operator's finalizers from a pod that is stuck in Terminating.
+  - apiGroups: [""]
+    resources: ["pods"]
+    verbs: ["list", "patch"]
+  # The run that holds the cluster lock may have ended.
+  - apiGroups: ["argoproj.io"]
+    resources: ["workflows"]
+    verbs: ["list"]
+  # A cluster can be declared as production here.
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["tiphys-clusters"]
+    verbs: ["get"]
+  # The journal of cluster locks.
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["tiphys-drills"]
+    verbs: ["get", "patch"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tiphys-repairs
+  labels:
+    app.kubernetes.io/part-of: tiphys
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tiphys-repairs
+subjects:
+  - kind: ServiceAccount
+    name: tiphys-repairs
+    namespace: tiphys
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tiphys-repairs-executor
+  labels:
+    app.kubernetes.io/part-of: tiphys
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tiphys-executor
+subjects:
+  - kind: ServiceAccount
+    name: tiphys-repairs
+    namespace: tiphys
+---
+# A pod's status proves that its server is stopped only if its node is Ready. Without this binding, the user must
+# confirm every absent member with `fenced`.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: tiphys-repairs
+  labels:
+    app.kubernetes.io/part-of: tiphys
+    tiphys.dev/part: nodes
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: tiphys-nodes
+subjects:
+  - kind: ServiceAccount
+    name: tiphys-repairs
+    namespace: tiphys

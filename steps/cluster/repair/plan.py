@@ -1,0 +1,436 @@
+"""Turns a survey into the actions that repair a cluster, or into the reasons for refusing. All functions are pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from enum import Enum
+
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.repair.state import Survey
+from steps.core.report.text import counted, join_names
+
+OPERATOR_SECONDS = 120
+"""Time after a server's start in which the operator may restart the group. It acts only on pod events."""
+RELEASE_SECONDS = 20
+"""Time for the operator to release a pod after the group is back. It then also removes the metadata entry."""
+REGISTER_SECONDS, REGISTER_PRIMARY_SECONDS = 75, 10
+"""Time for the operator to register a member. It retries after 60 s, but never succeeds for the primary."""
+LEFTOVER_SECONDS = 2
+"""Time for another client to reset a variable that it has just set."""
+SHOWN_CHARACTERS = 200
+
+
+class Kind(Enum):
+    WAIT = "wait"
+    RESET = "reset"
+    STOP = "stop"
+    SET_MODE = "set-mode"
+    BOOTSTRAP = "bootstrap"
+    FORCE = "force"
+    RELEASE = "release"
+    REGISTER = "register"
+    REJOIN = "rejoin"
+
+
+@dataclass(frozen=True)
+class Action:
+    """One change on one server.
+
+    Attributes:
+        values: The local addresses for FORCE, or the new value of `single_primary_mode` for SET_MODE.
+        delay: Seconds for which the action must remain necessary before it is taken.
+    """
+
+    kind: Kind
+    pod: str
+    text: str
+    values: tuple[str, ...] = ()
+    delay: float = 0
+
+
+@dataclass(frozen=True, kw_only=True)
+class Request:
+    """The user's decisions, and what the repair has learned so far.
+
+    Attributes:
+        accept_unreachable: Whether transactions that no responding server has may be lost.
+        winner: The server whose history is kept if histories conflict.
+        fenced: Absent servers that the user confirms to be stopped or isolated.
+        required: Transactions that an earlier plan promised to keep.
+        sole_member: UUID of a server that was a whole group when the repair stopped it. It has every transaction.
+        may_force: False after an attempt to force a quorum has failed.
+        may_wait: False if there is no time left to wait for the operator.
+    """
+
+    accept_unreachable: bool = False
+    winner: str = ""
+    fenced: frozenset[str] = frozenset()
+    required: GtidSet = field(default_factory=GtidSet)
+    sole_member: str = ""
+    may_force: bool = True
+    may_wait: bool = True
+
+
+@dataclass(frozen=True)
+class Outsider:
+    """A server that the repair cannot bring back. `accept` is what `rebuild-member` needs for it."""
+
+    pod: str
+    reason: str
+    accept: str = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Plan:
+    """The remaining actions of a repair. Only the first is taken before the next survey.
+
+    Attributes:
+        source: The server whose transactions are kept, or an empty string if there is none.
+        is_running: Whether a group has quorum, and the plan does not restart it.
+        losses: Transactions that are or could be lost.
+        may_clear: Whether the refusals could disappear by themselves within a short time.
+    """
+
+    situation: str
+    source: str = ""
+    is_running: bool = False
+    actions: tuple[Action, ...] = ()
+    outsiders: tuple[Outsider, ...] = ()
+    losses: tuple[str, ...] = ()
+    refusals: tuple[str, ...] = ()
+    may_clear: bool = False
+
+
+def make_plan(survey: Survey, request: Request) -> Plan:
+    """Return the plan for a cluster. A plan that has refusals must not be carried out."""
+    servers, groups = survey.servers, survey.groups
+    # The server with the most transactions has the newest copy of the metadata.
+    newest = max(servers.values(), key=lambda status: len(status.held), default=None)
+    advice = "repair it with MySQL Shell, which also restores its replication channel"
+    if newest and (reasons := newest.cluster_set.replica_refusals(survey.cluster, advice)):
+        return Plan(situation="the cluster is a replica cluster", refusals=tuple(reasons))
+    confirmed = {uuid for group in groups for pod in group for uuid in servers[pod].peers}
+    if doubtful := [pod for pod, status in servers.items() if status.view.has_quorum and status.uuid not in confirmed]:
+        reason = (
+            f"{join_names(doubtful)} reports a quorum with members that do not confirm it, so a group may be running: "
+            "check the network between this step and the servers, and run again"
+        )
+        return Plan(situation="the members disagree about the group", refusals=(reason,), may_clear=True)
+    if len(groups) > 1:
+        return _end_split(survey, request)
+    if groups:
+        return _complete_group(survey, request, groups[0])
+    plan = _restart_group(survey, request)
+    if plan.refusals and (releases := _releases(survey, delay=0)):
+        situation = f"{plan.situation}. Pods are stuck in Terminating; the plan is made again after they are replaced"
+        return Plan(situation=situation, actions=tuple(releases))
+    return plan
+
+
+def describe_gtids(gtids: GtidSet) -> str:
+    text = str(gtids)
+    shown = text if len(text) <= SHOWN_CHARACTERS else f"{text[:SHOWN_CHARACTERS]}..."
+    return f"{counted(len(gtids), 'transaction')} ({shown})"
+
+
+def _end_split(survey: Survey, request: Request) -> Plan:
+    """Plan for several groups that each have quorum. They use the same GTIDs, so their sets cannot be compared."""
+    situation = f"separate groups are running: {' and '.join(f'({join_names(group)})' for group in survey.groups)}"
+    kept = next((group for group in survey.groups if request.winner in group), None)
+    if kept is None:
+        reason = (
+            f"{situation}, and each may have accepted writes: back up each one, then set from=POD to a member of the "
+            "group to keep"
+        )
+        return Plan(situation=situation, refusals=(reason,), may_clear=True)
+    # Stop the primaries last, so that no other member is elected and accepts writes.
+    others = [pod for group in survey.groups if group is not kept for pod in group]
+    others.sort(key=lambda pod: survey.servers[pod].is_primary)
+    return Plan(
+        situation=situation,
+        source=request.winner,
+        actions=tuple(_stop(pod) for pod in others),
+        losses=(f"everything that was written to {join_names(others)} since the groups separated is lost",),
+    )
+
+
+def _complete_group(survey: Survey, request: Request, group: list[str]) -> Plan:
+    """Plan for one group that has quorum."""
+    primary = survey.primary_of(group)
+    if not primary:
+        wait = Action(Kind.WAIT, "", "wait until a primary has applied its relay log and accepts writes")
+        situation = "the group has quorum, but no member accepts writes"
+        return Plan(situation=situation, is_running=True, actions=(*_resets(survey), wait))
+    status = survey.servers[primary]
+    if status.commits_hang:
+        situation = f"{primary} is a group of one whose commits wait for a member that died while joining"
+        actions = (_stop(primary), _bootstrap(primary))
+        return Plan(
+            situation=situation, source=primary, actions=actions, refusals=_cluster_set_refusals(survey, primary)
+        )
+    refusals = _required_refusals(survey, request, primary)
+    members = {member.id for member in status.view.group}
+    winner = survey.servers.get(request.winner)
+    if winner and winner.uuid not in members and _conflicts(survey, primary, request.winner):
+        refusals.append(
+            f"the group is running with primary {primary}, and from={request.winner} is not in it: omit from, or run "
+            "STOP GROUP_REPLICATION on the group's members first"
+        )
+    registrations = [
+        Action(
+            Kind.REGISTER,
+            pod,
+            f"add {pod} to the cluster metadata, unless the operator does",
+            delay=REGISTER_PRIMARY_SECONDS if pod == primary else REGISTER_SECONDS,
+        )
+        for pod in sorted(group, key=lambda pod: pod != primary)
+        if survey.servers[pod].state == "ONLINE" and survey.servers[pod].uuid not in status.registered
+    ]
+    outside = [pod for pod in survey.pods if pod not in survey.servers or survey.servers[pod].uuid not in members]
+    rejoins, outsiders = _rejoins(survey, primary, outside, status.single_primary)
+    # The operator cannot add a member to a multi-primary group, so a replacement pod would be of no use.
+    releases = _releases(survey, RELEASE_SECONDS) if status.single_primary else []
+    return Plan(
+        situation=f"the group is running with primary {primary}",
+        source=primary,
+        is_running=True,
+        actions=(*_resets(survey), *registrations, *rejoins, *releases),
+        outsiders=outsiders,
+        losses=tuple(_known_losses(survey, primary, outside)),
+        refusals=tuple(refusals),
+    )
+
+
+def _restart_group(survey: Survey, request: Request) -> Plan:
+    """Plan for a cluster in which no responding server has quorum."""
+    servers = survey.servers
+    situation = "the group has lost its quorum" if any(each.peers for each in servers.values()) else "the group is down"
+    may_clear = any(pod.changing for name, pod in survey.pods.items() if name not in servers or pod.terminating)
+    source, refusals = _choose_source(survey, request)
+    if not source:
+        return Plan(situation=situation, refusals=tuple(refusals), may_clear=may_clear)
+    status = servers[source]
+    refusals += [*_cluster_set_refusals(survey, source), *_required_refusals(survey, request, source)]
+    unknown = []
+    is_sole = status.uuid == request.sole_member
+    if not is_sole:
+        refusals += _fencing_refusals(survey, request, source)
+        unknown = _unreachable_losses(survey, source)
+    if unknown and not request.accept_unreachable:
+        refusals.append(f"{', and '.join(unknown)}: bring the data back, or set accept=unreachable to go on without it")
+
+    can_force = request.may_force and status.state == "ONLINE"
+    partition = [pod for pod, each in servers.items() if can_force and each.uuid in status.peers and each.peers]
+    # Members outside the partition could still form a majority of the old view, so they are stopped first.
+    stops = [_stop(pod) for pod, each in servers.items() if pod not in partition and each.state != "OFFLINE"]
+    single_primary = status.single_primary or not (partition or survey.multi_primary)
+    if partition:
+        addresses = tuple(servers[pod].local_address for pod in partition)
+        start = [Action(Kind.FORCE, source, f"force a quorum of {join_names(partition)}", addresses)]
+    else:
+        start = [*_mode_changes(survey, source, single_primary), _bootstrap(source)]
+    outside = [pod for pod in survey.pods if pod != source and pod not in partition]
+    rejoins, outsiders = _rejoins(survey, source, outside, single_primary, will_stop=True)
+    known = _known_losses(survey, source, outside)
+    waits = [Action(Kind.WAIT, pod, f"wait for {each.busy} on {pod}") for pod, each in servers.items() if each.busy]
+    # The operator forces a quorum without comparing transactions, so it must not get the chance to lose any.
+    has_other_partition = any(each.peers for pod, each in servers.items() if pod not in partition)
+    is_simple = not (unknown or known or is_sole or has_other_partition)
+    if request.may_wait and is_simple and _operator_can_finish(survey):
+        text = f"wait up to {OPERATOR_SECONDS} s for the operator, which restarts the group if every server responds"
+        waits.append(Action(Kind.WAIT, "", text))
+    return Plan(
+        situation=situation,
+        source=source,
+        actions=(*waits, *_resets(survey), *stops, *start, *rejoins, *_releases(survey, RELEASE_SECONDS)),
+        outsiders=outsiders,
+        losses=(*unknown, *known),
+        refusals=tuple(refusals),
+        may_clear=may_clear,
+    )
+
+
+def _choose_source(survey: Survey, request: Request) -> tuple[str, list[str]]:
+    """Return the server from which the group starts, or else the reasons why there is none."""
+    servers, winner = survey.servers, request.winner
+    with_data = [pod for pod, status in servers.items() if status.registered]
+    candidates = [pod for pod in with_data if servers[pod].group_name and not survey.pods[pod].terminating]
+    if not candidates:
+        return "", [
+            "no responding server has the cluster's data and group configuration: start one of the servers, or "
+            "restore a backup into a new cluster"
+        ]
+    if winner:
+        if winner not in candidates:
+            return "", [f"from={winner} does not respond or cannot start a group: choose from {join_names(candidates)}"]
+        for pod in with_data:
+            extra = servers[pod].held - servers[winner].held
+            if servers[winner].group_name in extra.parts and not _conflicts(survey, pod, winner):
+                return "", [f"from={winner} is only behind {pod}, which has {describe_gtids(extra)} more: omit from"]
+        return winner, []
+    complete = [pod for pod in candidates if all(servers[pod].held.contains(servers[each].held) for each in with_data)]
+    if complete and not survey.diverged:
+        return max(complete, key=lambda pod: (len(servers[pod].peers), len(servers[pod].executed))), []
+    shared = servers[with_data[0]].held
+    for pod in with_data:
+        shared &= servers[pod].held
+    differences = [f"{pod} has {describe_gtids(own)}" for pod in with_data if (own := servers[pod].held - shared)]
+    differences += [f"{pod} and {survey.reference} differ under the same GTIDs" for pod in sorted(survey.diverged)]
+    return "", [
+        f"the histories conflict ({', '.join(differences)}): set from=POD to the server whose data you want to keep"
+    ]
+
+
+def _conflicts(survey: Survey, source: str, pod: str) -> bool:
+    """Return whether `pod` has anything that `source` lacks."""
+    differs = {source, pod} & survey.diverged and survey.reference in (source, pod)
+    return bool(differs) or not survey.servers[source].held.contains(survey.servers[pod].held)
+
+
+def _replaced(survey: Survey, source: str) -> list[str]:
+    """Return the pods that respond with a new server, while the metadata still lists their old one."""
+    known = survey.servers[source].registered
+    return [pod for pod, status in survey.servers.items() if status.uuid not in known and pod in known.values()]
+
+
+def _fencing_refusals(survey: Survey, request: Request, source: str) -> list[str]:
+    """Refuse if a server that this step cannot see could be in a group that accepts writes.
+
+    A group shrinks whenever a member leaves, and the servers that left do not learn its later views. Even one absent
+    server can therefore be a majority.
+    """
+    doubts = {pod: survey.pods[pod].detail for pod in survey.absent if not survey.pods[pod].stopped}
+    if not survey.nodes_ready:
+        doubts |= dict.fromkeys(_replaced(survey, source), "its old server may still run on a node that is not Ready")
+    doubts = {pod: detail for pod, detail in doubts.items() if pod not in request.fenced}
+    refusals = []
+    if doubts:
+        details = ", ".join(f"{pod} ({detail})" for pod, detail in doubts.items())
+        refusals.append(
+            f"{details} could still be in a group that accepts writes: power off the node, or isolate the server from "
+            "clients and the other members until it has restarted, then set "
+            f"fenced={','.join(sorted({*doubts, *request.fenced}))}. Deleting a pod does not stop its server"
+        )
+    responding = {status.uuid for status in survey.servers.values()}
+    refusals += [
+        f"{pod} is still in contact with a member that does not respond to this step: stop that member, and run again"
+        for pod, status in survey.servers.items()
+        if status.peers - responding
+    ]
+    return refusals
+
+
+def _cluster_set_refusals(survey: Survey, source: str) -> tuple[str, ...]:
+    if survey.servers[source].cluster_set.clusters <= 1:
+        return ()
+    return (
+        f"{survey.cluster} belongs to a ClusterSet in which another cluster may have become the primary: use "
+        "dba.rebootClusterFromCompleteOutage() or forceQuorumUsingPartitionOf() in MySQL Shell",
+    )
+
+
+def _required_refusals(survey: Survey, request: Request, source: str) -> list[str]:
+    if missing := request.required - survey.servers[source].held:
+        return [
+            f"{source} lacks {describe_gtids(missing)} that this run planned to keep: the cluster has changed, so "
+            "start with a new dry run"
+        ]
+    return []
+
+
+def _unreachable_losses(survey: Survey, source: str) -> list[str]:
+    """Describe the transactions that may exist although no responding server has them."""
+    losses = [f"{pod} does not respond and could have transactions that {source} lacks" for pod in survey.absent]
+    losses += [
+        f"the old volume of {pod} could have had transactions that {source} lacks" for pod in _replaced(survey, source)
+    ]
+    archived = survey.archived or GtidSet()
+    for status in survey.servers.values():
+        archived -= status.held
+    if archived:
+        losses.append(f"the binlog archive has {describe_gtids(archived)} that no responding server has")
+    return losses
+
+
+def _known_losses(survey: Survey, source: str, outside: list[str]) -> list[str]:
+    losses = []
+    for pod in outside:
+        status = survey.servers.get(pod)
+        if pod in survey.diverged:
+            losses.append(f"{pod} has other transactions than {source} under the same GTIDs")
+        elif status and status.registered and (extra := status.held - survey.servers[source].held):
+            losses.append(f"{pod} has {describe_gtids(extra)} that {source} lacks")
+    return losses
+
+
+def _operator_can_finish(survey: Survey) -> bool:
+    servers = survey.servers.values()
+    if survey.absent or any(status.channels or not status.single_primary for status in servers):
+        return False
+    return min(status.uptime for status in servers) < OPERATOR_SECONDS
+
+
+def _rejoins(
+    survey: Survey, source: str, pods: list[str], single_primary: bool, *, will_stop: bool = False
+) -> tuple[list[Action], tuple[Outsider, ...]]:
+    """Return the actions that bring servers back into the group, and the servers for which that is not possible.
+
+    Args:
+        will_stop: Whether earlier actions stop Group Replication on these servers.
+    """
+    group = survey.servers[source]
+    actions: list[Action] = []
+    outsiders = []
+    for pod in pods:
+        status = survey.servers.get(pod)
+        if status is None:
+            outsiders.append(Outsider(pod, f"it does not respond, and {survey.pods[pod].detail}", "unreachable"))
+        elif pod in survey.diverged:
+            errant = "" if group.held.contains(status.held) else ",errant-transactions"
+            outsiders.append(Outsider(pod, "its data differs from the group's", f"divergence{errant}"))
+        elif not group.held.contains(status.held):
+            outsiders.append(Outsider(pod, "it has transactions that the group lacks", "errant-transactions"))
+        elif status.uuid not in group.registered or not status.group_name:
+            outsiders.append(Outsider(pod, "it is a new server that the operator has not added"))
+        elif survey.pods[pod].terminating:
+            outsiders.append(Outsider(pod, "its pod is being deleted"))
+        elif status.channels:
+            outsiders.append(Outsider(pod, f"it has the replication channel {join_names(status.channels)}"))
+        elif status.peers and not will_stop:
+            outsiders.append(Outsider(pod, "it cannot reach the group; check its network"))
+        elif status.busy:
+            actions.append(Action(Kind.WAIT, pod, f"wait for {status.busy} on {pod}"))
+        else:
+            actions += [*_mode_changes(survey, pod, single_primary), Action(Kind.REJOIN, pod, f"rejoin {pod}")]
+    return actions, tuple(outsiders)
+
+
+def _mode_changes(survey: Survey, pod: str, single_primary: bool) -> list[Action]:
+    if survey.servers[pod].single_primary == single_primary:
+        return []
+    text = f"set {pod} to {'single' if single_primary else 'multi'}-primary mode"
+    return [Action(Kind.SET_MODE, pod, text, ("ON" if single_primary else "OFF",))]
+
+
+def _resets(survey: Survey) -> list[Action]:
+    return [
+        Action(Kind.RESET, pod, f"reset {join_names(status.leftovers)} on {pod}", delay=LEFTOVER_SECONDS)
+        for pod, status in survey.servers.items()
+        if status.leftovers and not status.busy
+    ]
+
+
+def _releases(survey: Survey, delay: float) -> list[Action]:
+    return [
+        Action(Kind.RELEASE, name, f"remove the operator's finalizers from the terminated pod {name}", delay=delay)
+        for name, pod in survey.pods.items()
+        if pod.stuck
+    ]
+
+
+def _stop(pod: str) -> Action:
+    return Action(Kind.STOP, pod, f"stop Group Replication on {pod}")
+
+
+def _bootstrap(pod: str) -> Action:
+    return Action(Kind.BOOTSTRAP, pod, f"bootstrap the group on {pod}")

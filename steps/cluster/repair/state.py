@@ -1,0 +1,126 @@
+"""The state of a cluster as plain data, from which a repair is planned."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.cluster_set import ClusterSet
+from steps.cluster.topology import View
+
+
+@dataclass(frozen=True, kw_only=True)
+class Status:
+    """What a server reports about itself.
+
+    Attributes:
+        received: Transactions that the group delivered to the relay log. Some may not be applied yet.
+        uptime: Seconds since mysqld started.
+        group_name: Empty if Group Replication is not configured, as on a new volume.
+        local_address: The server's `group_replication_local_address`.
+        registered: The pod of each server UUID in this server's copy of the cluster metadata.
+        channels: Replication channels that do not belong to the group. MySQL Shell refuses such a server.
+        leftovers: Variables that a repair sets briefly and that are still set.
+        busy: The statement that is starting, stopping or forcing the group on this server, if any.
+        commits_hang: Whether a commit has been waiting for a long time although the disk is not full.
+    """
+
+    view: View
+    executed: GtidSet
+    received: GtidSet = field(default_factory=GtidSet)
+    uptime: int = 0
+    group_name: str = ""
+    local_address: str = ""
+    single_primary: bool = True
+    registered: Mapping[str, str] = field(default_factory=dict)
+    cluster_set: ClusterSet = field(default_factory=ClusterSet)
+    channels: tuple[str, ...] = ()
+    leftovers: tuple[str, ...] = ()
+    busy: str = ""
+    commits_hang: bool = False
+
+    @property
+    def uuid(self) -> str:
+        return self.view.own_id
+
+    @property
+    def held(self) -> GtidSet:
+        """All transactions that the server has. It applies the received ones when Group Replication starts."""
+        return self.executed | self.received
+
+    @property
+    def state(self) -> str:
+        """The server's own member state, such as ONLINE or OFFLINE."""
+        return next((member.state for member in self.view.members if member.id == self.uuid), "OFFLINE")
+
+    @property
+    def is_primary(self) -> bool:
+        return any(member.id == self.uuid and member.role == "PRIMARY" for member in self.view.group)
+
+    @property
+    def peers(self) -> frozenset[str]:
+        """UUIDs of the members that the server can reach, including itself. Empty if it is not in a group."""
+        return frozenset(member.id for member in self.view.group if member.state != "UNREACHABLE")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Pod:
+    """What Kubernetes reports about a server. The pod itself may not exist.
+
+    Attributes:
+        detail: The state of the pod and its node, as a clause.
+        stopped: Whether a kubelet that is in contact with the API server reports that mysqld is not running.
+        changing: Whether mysqld is starting, restarting or shutting down, so that its state will soon be different.
+        stuck: Whether the pod has terminated, and only the operator's finalizers keep it from being replaced.
+    """
+
+    uid: str = ""
+    address: str = ""
+    detail: str = ""
+    stopped: bool = False
+    changing: bool = False
+    terminating: bool = False
+    stuck: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class Survey:
+    """The state of all servers of a cluster.
+
+    Attributes:
+        pods: Every server that should exist, by pod name.
+        servers: The status of each server that responds, by pod name.
+        diverged: Servers outside the group that have different transactions under the same GTIDs as `reference`.
+        reference: The server with which the others were compared.
+        nodes_ready: Whether all nodes are known to be Ready, so that no deleted pod can still be running.
+        multi_primary: Whether the cluster is meant to be in multi-primary mode.
+        archived: The transactions in the binlog archive, or None if there is no archive or it was not read.
+    """
+
+    cluster: str
+    pods: Mapping[str, Pod]
+    servers: Mapping[str, Status]
+    diverged: frozenset[str] = frozenset()
+    reference: str = ""
+    nodes_ready: bool = False
+    multi_primary: bool = False
+    archived: GtidSet | None = None
+
+    @property
+    def absent(self) -> list[str]:
+        """The servers that do not respond."""
+        return [pod for pod in self.pods if pod not in self.servers]
+
+    @property
+    def groups(self) -> list[list[str]]:
+        """The responding servers of each group in which a majority confirms the same membership and has quorum."""
+        holders: dict[frozenset[str], list[str]] = {}
+        for pod, status in self.servers.items():
+            if status.view.has_quorum:
+                holders.setdefault(frozenset(member.id for member in status.view.group), []).append(pod)
+        return [pods for members, pods in holders.items() if 2 * len(pods) > len(members)]
+
+    def primary_of(self, group: list[str]) -> str:
+        """Return the server of a group that accepts writes, or an empty string."""
+        return next((pod for pod in group if self.servers[pod].is_primary and self.servers[pod].view.writable), "")

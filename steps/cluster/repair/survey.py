@@ -1,0 +1,163 @@
+"""Reads the state of a cluster's pods, nodes and servers for a repair. Nothing is changed."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from datetime import UTC, datetime
+
+from steps.clients.kube.errors import Forbidden
+from steps.clients.kube.pods import name_of
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.client import Kube
+from steps.cluster.cluster_set import query_metadata, read_cluster_set
+from steps.cluster.divergence import compare_members
+from steps.cluster.locks import multi_primary
+from steps.cluster.operator.registered import INSTANCES_SQL
+from steps.cluster.repair.pods import judge_pod, node_problem
+from steps.cluster.repair.state import Pod, Status, Survey
+from steps.cluster.spec.innodbcluster import pod_name
+from steps.cluster.topology import Member, Topology, query_view
+from steps.core.errors import Refused, StepError, Temporary
+
+CONNECT_SECONDS, ANSWER_SECONDS = 3.0, 10.0
+HANG_SECONDS = 25
+"""Time after which a waiting commit counts as hanging. It is shorter than the timeout of the repair's own write."""
+
+BOOTSTRAP, FORCE_MEMBERS = "group_replication_bootstrap_group", "group_replication_force_members"
+
+_VARIABLES = (
+    "SELECT variable_name, variable_value FROM performance_schema.global_variables WHERE variable_name IN"
+    " ('group_replication_group_name', 'group_replication_local_address', 'group_replication_single_primary_mode',"
+    f" '{BOOTSTRAP}', '{FORCE_MEMBERS}')"
+)
+_CHANNELS = "SELECT channel_name, received_transaction_set FROM performance_schema.replication_connection_status"
+_UPTIME = "SELECT variable_value FROM performance_schema.global_status WHERE variable_name = 'Uptime'"
+_BUSY = (
+    "SELECT IF(processlist_info LIKE 'SET%', 'a forced quorum', UPPER(LEFT(processlist_info, 23)))"
+    " FROM performance_schema.threads WHERE processlist_info LIKE 'START GROUP_REPLICATION%'"
+    f" OR processlist_info LIKE 'STOP GROUP_REPLICATION%' OR processlist_info LIKE 'SET GLOBAL %{FORCE_MEMBERS}%'"
+)
+_COMMITS_HANG = (
+    "SELECT EXISTS (SELECT 1 FROM performance_schema.threads WHERE processlist_state = 'waiting for handler commit'"
+    f" AND processlist_time >= {HANG_SECONDS}) AND NOT EXISTS (SELECT 1 FROM performance_schema.error_log"
+    " WHERE logged > NOW() - INTERVAL 15 MINUTE AND data LIKE 'Disk is full%')"
+)
+
+
+class Surveyor:
+    """Surveys one cluster repeatedly, and remembers the slow comparisons of binary logs.
+
+    Args:
+        winner: The server with which the others are compared if no group is running. The default is the one that has
+            the most transactions.
+        archived: The transactions in the binlog archive.
+    """
+
+    def __init__(
+        self, kube: Kube, cluster: str, credentials: Credentials, winner: str = "", archived: GtidSet | None = None
+    ) -> None:
+        self.kube = kube
+        self.cluster = cluster
+        self.credentials = credentials
+        self._winner = winner
+        self._archived = archived
+        self._differences: dict[tuple[str, str, GtidSet], bool] = {}
+
+    def survey(self) -> Survey:
+        """Return the current state. Raise Refused if a certificate is rejected."""
+        resource = self.kube.cluster(self.cluster)
+        found = {name_of(pod): pod for pod in self.kube.servers(self.cluster)}
+        names = sorted({*found, *(pod_name(self.cluster, ordinal) for ordinal in range(resource.server_count))})
+        now = datetime.now(UTC)
+        try:
+            nodes = {name_of(node): node_problem(node, now) for node in self.kube.all("nodes")}
+        except Forbidden:
+            nodes = None
+        pods = {name: judge_pod(found.get(name), nodes, now) for name in names}
+        with ThreadPoolExecutor(max_workers=len(names)) as pool:
+            answers = dict(zip(names, pool.map(lambda name: self._ask(name, pods), names), strict=True))
+        for name, answer in answers.items():
+            if isinstance(answer, str) and answer:
+                pods[name] = replace(pods[name], detail=f"{pods[name].detail}; {answer}", stopped=False)
+        survey = Survey(
+            cluster=self.cluster,
+            pods=pods,
+            servers={name: answer for name, answer in answers.items() if isinstance(answer, Status)},
+            nodes_ready=nodes is not None and not any(nodes.values()),
+            multi_primary=multi_primary.read(resource) is not None,
+            archived=self._archived,
+        )
+        return self._with_comparisons(survey)
+
+    def differs(self, survey: Survey, first: str, second: str) -> bool:
+        """Return whether two servers have different recent transactions under the same GTIDs."""
+        members = tuple(
+            Member(survey.servers[pod].uuid, pod, SERVER_PORT, "ONLINE", "", "", pod, survey.pods[pod].address)
+            for pod in (first, second)
+        )
+        return bool(compare_members(Topology(self.cluster, 2, members), self.credentials).differences)
+
+    def _ask(self, name: str, pods: dict[str, Pod]) -> Status | str:
+        """Return a server's status, the error of a server that is running, or "" if nothing responds."""
+        if not pods[name].address:
+            return ""
+        timeouts = {"timeout": CONNECT_SECONDS, "read_timeout": ANSWER_SECONDS}
+        try:
+            with session(pods[name].address, SERVER_PORT, self.credentials, what=name, **timeouts) as connection:
+                return read_status(connection, pods)
+        except Temporary:
+            return ""
+        except Refused:
+            raise
+        except StepError as error:
+            return str(error).rstrip(".")
+
+    def _with_comparisons(self, survey: Survey) -> Survey:
+        servers = {pod: status for pod, status in survey.servers.items() if status.registered}
+        if not servers:
+            return survey
+        running = [pod for group in survey.groups for pod in group if pod in servers]
+        candidates = running or ([self._winner] if self._winner in servers else list(servers))
+        reference = max(candidates, key=lambda pod: len(servers[pod].held))
+        diverged = set()
+        for pod, status in servers.items():
+            if pod == reference or status.view.has_quorum or status.uuid in servers[reference].peers:
+                continue
+            key = (servers[reference].uuid, status.uuid, status.executed & servers[reference].executed)
+            if key not in self._differences:
+                self._differences[key] = self.differs(survey, reference, pod)
+            if self._differences[key]:
+                diverged.add(pod)
+        return replace(survey, reference=reference, diverged=frozenset(diverged))
+
+
+def read_status(connection: Connection, pods: Collection[str]) -> Status:
+    """Read a server's status. `pods` are the names with which the entries of the cluster metadata are matched."""
+    # Look for running statements first. One that ends in between has then already changed the view.
+    busy = query(connection, _BUSY)
+    view = query_view(connection)
+    variables = dict(query(connection, _VARIABLES))
+    channels = dict(query(connection, _CHANNELS))
+    registered = {}
+    for uuid, *names in query_metadata(connection, INSTANCES_SQL):
+        hosts = [re.split("[.:]", name)[0] for name in names]
+        registered[str(uuid)] = next((host for host in hosts if host in pods), "")
+    return Status(
+        view=view,
+        executed=GtidSet.parse(query(connection, "SELECT @@global.gtid_executed")[0][0]),
+        received=GtidSet.parse(channels.get("group_replication_applier") or ""),
+        uptime=int(query(connection, _UPTIME)[0][0]),
+        group_name=variables.get("group_replication_group_name") or "",
+        local_address=variables.get("group_replication_local_address") or "",
+        single_primary=variables.get("group_replication_single_primary_mode") != "OFF",
+        registered=registered,
+        cluster_set=read_cluster_set(connection),
+        channels=tuple(sorted(name for name in channels if not name.startswith("group_replication_"))),
+        leftovers=tuple(name for name in (BOOTSTRAP, FORCE_MEMBERS) if variables.get(name) not in (None, "", "OFF")),
+        busy=str(busy[0][0]) if busy else "",
+        commits_hang=len(view.group) == 1 and bool(query(connection, _COMMITS_HANG)[0][0]),
+    )

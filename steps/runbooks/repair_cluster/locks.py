@@ -1,0 +1,67 @@
+"""Takes the cluster lock for a repair, also from a run that cannot finish because of the outage."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import UTC, datetime
+
+from steps.clients.kube.pods import name_of
+from steps.clients.kube.workflows import is_over, phase_of
+from steps.cluster.client import Kube
+from steps.cluster.locks import cluster_lock, multi_primary
+from steps.cluster.locks.hold import HeldLock, hold_lock
+from steps.cluster.locks.record import SUSPENDED, ClusterLock
+from steps.core.errors import Refused
+from steps.runbooks.repair_cluster.runbook import RUNBOOK
+
+
+def blocking_runs(kube: Kube, cluster: str, workflow: str) -> list[str]:
+    """Return a message for each run that holds the Argo mutex for which a real repair would wait."""
+    suffix = f"/Mutex/{str(RUNBOOK.lock.run).format(cluster=cluster)}"
+    messages = []
+    for run in kube.all("workflows"):
+        held = (((run.get("status") or {}).get("synchronization") or {}).get("mutex") or {}).get("holding") or []
+        name = name_of(run)
+        if name != workflow and not is_over(run) and any(each.get("mutex", "").endswith(suffix) for each in held):
+            messages.append(
+                f"{name} is changing {cluster}, and the repair waits until it ends. If the outage keeps it from "
+                f"ending, run: tiphys terminate {name} (reap rolls it back after the repair)"
+            )
+    return messages
+
+
+def lock_refusals(kube: Kube, cluster: str, workflow: str, *, is_running: bool) -> list[str]:
+    """Return the reason why the repair must not take over the cluster lock, if there is one.
+
+    A run that is still active keeps its lock if the group is running, or if it is another repair.
+    """
+    lock = cluster_lock.read_annotation(kube.cluster(cluster))
+    if lock is None or lock.workflow == workflow or not (is_running or lock.fault == RUNBOOK.name):
+        return []
+    phases = {name_of(run): phase_of(run) for run in kube.all("workflows")}
+    return (
+        [] if cluster_lock.is_stale(lock, phases, datetime.now(UTC)) else [cluster_lock.locked_message(cluster, lock)]
+    )
+
+
+@contextmanager
+def repair_lock(kube: Kube, cluster: str, workflow: str, *, is_running: bool, seconds: float) -> Iterator[HeldLock]:
+    """Hold the cluster lock. Another run's lock is restored afterwards, so that its rollback can finish."""
+    if reasons := lock_refusals(kube, cluster, workflow, is_running=is_running):
+        raise Refused.because(reasons)
+    other = cluster_lock.read(kube.cluster(cluster))
+    state = {SUSPENDED: other.stored()} if other and other.workflow != workflow else {}
+    with hold_lock(kube, cluster, workflow, RUNBOOK.name, state=state, expires_after=seconds) as held:
+        if (suspended := held.lock.suspended) and suspended.fault in (RUNBOOK.name, multi_primary.NAME):
+            _absorb(held, suspended)
+        yield held
+
+
+def _absorb(held: HeldLock, suspended: ClusterLock) -> None:
+    """Drop a lock that must not be restored.
+
+    Multi-primary mode has its own annotation, and this run does the cleanup of an earlier repair.
+    """
+    inner = suspended.suspended
+    held.save({SUSPENDED: inner.stored() if inner else None})

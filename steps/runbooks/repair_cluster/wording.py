@@ -1,0 +1,69 @@
+"""The text of a repair's plan and summary."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from steps.cluster.changes.frame import numbered, wrapped
+from steps.cluster.repair.plan import Outsider, Plan, describe_gtids
+from steps.cluster.repair.state import Survey
+from steps.core.report.text import counted
+
+
+def describe_plan(survey: Survey, plan: Plan, archive_note: str, notes: Iterable[str]) -> str:
+    """Describe the members, the actions and the possible losses. A refused plan has reasons instead of actions."""
+    lines = wrapped(f"{survey.cluster}: {plan.situation}")
+    for pod in survey.pods:
+        lines += wrapped(_member(survey, pod), f"  {pod}  ", indent=len(pod) + 4)
+    lines += wrapped(f"binlog archive: {archive_note or _archive(survey, plan)}", "  ", indent=4)
+    if plan.source and not plan.is_running:
+        lines += wrapped(f"Start from {plan.source}, with {describe_gtids(survey.servers[plan.source].held)}.")
+    if plan.refusals:
+        return "\n".join([*lines, *_section("Refused:", plan.refusals), *notes])
+    lines += numbered([*(action.text for action in plan.actions), "write through the Router"])
+    lines += _section("Could be lost:", plan.losses)
+    return "\n".join([*lines, *rebuild_commands(survey.cluster, plan.outsiders), *notes])
+
+
+def describe_result(headline: str, actions: list[str], losses: list[str], commands: list[str]) -> str:
+    done = numbered(actions) or ["No action was needed."]
+    return "\n".join([*wrapped(headline), *done, *_section("Could be lost:", losses), *commands])
+
+
+def rebuild_commands(cluster: str, outsiders: Iterable[Outsider]) -> list[str]:
+    """Return the lines that name each member that stays out of the group, and the command that rebuilds it."""
+    lines = []
+    for each in outsiders:
+        accept = f" -p accept={each.accept}" if each.accept else ""
+        lines += wrapped(f"{each.pod} stays out: {each.reason}. To replace its data, run:")
+        lines.append(f"  tiphys submit rebuild-member -p cluster={cluster} -p member={each.pod}{accept} --wait")
+    return lines
+
+
+def _member(survey: Survey, pod: str) -> str:
+    status = survey.servers.get(pod)
+    if status is None:
+        return f"no response; {survey.pods[pod].detail}"
+    parts = [f"{status.state} PRIMARY" if status.is_primary else status.state]
+    if status.peers and not status.view.has_quorum:
+        parts.append(f"reaches {len(status.peers)} of {len(status.view.group)} members")
+    parts.append(counted(len(status.held), "transaction"))
+    if unapplied := status.received - status.executed:
+        parts.append(f"{len(unapplied):,} of them not applied yet")
+    if not status.single_primary:
+        parts.append("multi-primary mode")
+    parts += [f"replication channel {name!r}" for name in status.channels]
+    return ", ".join(parts)
+
+
+def _archive(survey: Survey, plan: Plan) -> str:
+    if survey.archived is None or not plan.source:
+        return counted(len(survey.archived or ()), "transaction")
+    if missing := survey.archived - survey.servers[plan.source].held:
+        return f"has {describe_gtids(missing)} that {plan.source} lacks"
+    return f"has nothing that {plan.source} lacks, but can lag behind"
+
+
+def _section(title: str, items: Iterable[str]) -> list[str]:
+    lines = [line for item in items for line in wrapped(item, "  - ", indent=4)]
+    return [title, *lines] if lines else []
