@@ -190,8 +190,11 @@ def _complete_group(survey: Survey, request: Request, group: list[str]) -> Plan:
     rejoins, outsiders = _rejoins(survey, primary, outside, status.single_primary)
     # The operator cannot add a member to a multi-primary group, so a replacement pod would be of no use.
     releases = _releases(survey, RELEASE_SECONDS) if status.single_primary else []
+    situation = f"the group is running with primary {primary}"
+    if status.rejects_members:
+        situation += ", but rejects members that try to join. If a write hangs, the repair first restarts the group"
     return Plan(
-        situation=f"the group is running with primary {primary}",
+        situation=situation,
         source=primary,
         is_running=True,
         actions=(*_resets(survey), *registrations, *rejoins, *releases),

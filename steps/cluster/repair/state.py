@@ -23,7 +23,8 @@ class Status:
         channels: Replication channels that do not belong to the group. MySQL Shell refuses such a server.
         leftovers: Variables that a repair sets briefly and that are still set.
         busy: The statement that is starting, stopping or forcing the group on this server, if any.
-        commits_hang: Whether a commit has been waiting for a long time although the disk is not full.
+        commits_hang: Whether the server is a group of one in which a commit hangs although the disk is not full.
+        rejects_members: Whether the server is a group of one that has long been rejecting a restarted member.
     """
 
     view: View
@@ -39,6 +40,7 @@ class Status:
     leftovers: tuple[str, ...] = ()
     busy: str = ""
     commits_hang: bool = False
+    rejects_members: bool = False
 
     @property
     def uuid(self) -> str:

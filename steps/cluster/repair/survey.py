@@ -15,6 +15,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import query_metadata, read_cluster_set
 from steps.cluster.divergence import compare_members
+from steps.cluster.health.read_outage import REJECTING_SQL, STUCK_SECONDS
 from steps.cluster.locks import multi_primary
 from steps.cluster.operator.registered import INSTANCES_SQL
 from steps.cluster.repair.pods import judge_pod, node_problem
@@ -146,6 +147,7 @@ def read_status(connection: Connection, pods: Collection[str]) -> Status:
     for uuid, *names in query_metadata(connection, INSTANCES_SQL):
         hosts = [re.split("[.:]", name)[0] for name in names]
         registered[str(uuid)] = next((host for host in hosts if host in pods), "")
+    is_alone = len(view.group) == 1
     return Status(
         view=view,
         executed=GtidSet.parse(query(connection, "SELECT @@global.gtid_executed")[0][0]),
@@ -159,5 +161,6 @@ def read_status(connection: Connection, pods: Collection[str]) -> Status:
         channels=tuple(sorted(name for name in channels if not name.startswith("group_replication_"))),
         leftovers=tuple(name for name in (BOOTSTRAP, FORCE_MEMBERS) if variables.get(name) not in (None, "", "OFF")),
         busy=str(busy[0][0]) if busy else "",
-        commits_hang=len(view.group) == 1 and bool(query(connection, _COMMITS_HANG)[0][0]),
+        commits_hang=is_alone and bool(query(connection, _COMMITS_HANG)[0][0]),
+        rejects_members=is_alone and query(connection, REJECTING_SQL)[0][0] >= STUCK_SECONDS,
     )
