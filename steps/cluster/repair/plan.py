@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum
 
 from steps.clients.mysql.gtid import GtidSet
@@ -17,6 +17,8 @@ REGISTER_SECONDS, REGISTER_PRIMARY_SECONDS = 75, 10
 """Time for the operator to register a member. It retries after 60 s, but never succeeds for the primary."""
 LEFTOVER_SECONDS = 2
 """Time for another client to reset a variable that it has just set."""
+STUCK_SECONDS = 5
+"""Time without any commit that confirms that a group is stuck."""
 SHOWN_CHARACTERS = 200
 
 
@@ -37,7 +39,8 @@ class Action:
     """One change on one server.
 
     Attributes:
-        values: The local addresses for FORCE, or the new value of `single_primary_mode` for SET_MODE.
+        values: The local addresses for FORCE, the new value of `single_primary_mode` for SET_MODE, or the state that
+            must not change during the delay.
         delay: Seconds for which the action must remain necessary before it is taken.
     """
 
@@ -144,7 +147,7 @@ def _end_split(survey: Survey, request: Request) -> Plan:
         )
         return Plan(situation=situation, refusals=(reason,), may_clear=True)
     # Stop the primaries last, so that no other member is elected and accepts writes.
-    others = [pod for group in survey.groups if group is not kept for pod in group]
+    others = [pod for group in survey.groups if group != kept for pod in group]
     others.sort(key=lambda pod: survey.servers[pod].is_primary)
     return Plan(
         situation=situation,
@@ -163,11 +166,7 @@ def _complete_group(survey: Survey, request: Request, group: list[str]) -> Plan:
         return Plan(situation=situation, is_running=True, actions=(*_resets(survey), wait))
     status = survey.servers[primary]
     if status.commits_hang:
-        situation = f"{primary} is a group of one whose commits wait for a member that died while joining"
-        actions = (_stop(primary), _bootstrap(primary))
-        return Plan(
-            situation=situation, source=primary, actions=actions, refusals=_cluster_set_refusals(survey, primary)
-        )
+        return _restart_stuck_group(survey, primary)
     refusals = _required_refusals(survey, request, primary)
     members = {member.id for member in status.view.group}
     winner = survey.servers.get(request.winner)
@@ -204,6 +203,19 @@ def _complete_group(survey: Survey, request: Request, group: list[str]) -> Plan:
     )
 
 
+def _restart_stuck_group(survey: Survey, pod: str) -> Plan:
+    """Plan for a group of one that waits for the vote of a member that died while joining."""
+    # The action includes the GTID set, so its delay starts again if any transaction commits.
+    stop = replace(_stop(pod), values=(str(survey.servers[pod].executed),), delay=STUCK_SECONDS)
+    return Plan(
+        situation=f"{pod} is a group of one in which no transaction can commit",
+        source=pod,
+        # A server that is joining while the last member leaves ends up as the primary of a group of its own.
+        actions=(*_waits(survey), stop, _bootstrap(pod)),
+        refusals=_cluster_set_refusals(survey, pod),
+    )
+
+
 def _restart_group(survey: Survey, request: Request) -> Plan:
     """Plan for a cluster in which no responding server has quorum."""
     servers = survey.servers
@@ -235,7 +247,7 @@ def _restart_group(survey: Survey, request: Request) -> Plan:
     outside = [pod for pod in survey.pods if pod != source and pod not in partition]
     rejoins, outsiders = _rejoins(survey, source, outside, single_primary, will_stop=True)
     known = _known_losses(survey, source, outside)
-    waits = [Action(Kind.WAIT, pod, f"wait for {each.busy} on {pod}") for pod, each in servers.items() if each.busy]
+    waits = _waits(survey)
     # The operator forces a quorum without comparing transactions, so it must not get the chance to lose any.
     has_other_partition = any(each.peers for pod, each in servers.items() if pod not in partition)
     is_simple = not (unknown or known or is_sole or has_other_partition)
@@ -402,7 +414,7 @@ def _rejoins(
         elif status.peers and not will_stop:
             outsiders.append(Outsider(pod, "it cannot reach the group; check its network"))
         elif status.busy:
-            actions.append(Action(Kind.WAIT, pod, f"wait for {status.busy} on {pod}"))
+            actions += [wait for wait in _waits(survey) if wait.pod == pod]
         else:
             actions += [*_mode_changes(survey, pod, single_primary), Action(Kind.REJOIN, pod, f"rejoin {pod}")]
     return actions, tuple(outsiders)
@@ -413,6 +425,11 @@ def _mode_changes(survey: Survey, pod: str, single_primary: bool) -> list[Action
         return []
     text = f"set {pod} to {'single' if single_primary else 'multi'}-primary mode"
     return [Action(Kind.SET_MODE, pod, text, ("ON" if single_primary else "OFF",))]
+
+
+def _waits(survey: Survey) -> list[Action]:
+    servers = survey.servers.items()
+    return [Action(Kind.WAIT, pod, f"wait for {status.busy} on {pod}") for pod, status in servers if status.busy]
 
 
 def _resets(survey: Survey) -> list[Action]:

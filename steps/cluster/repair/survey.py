@@ -42,8 +42,10 @@ _BUSY = (
     " FROM performance_schema.threads WHERE processlist_info LIKE 'START GROUP_REPLICATION%'"
     f" OR processlist_info LIKE 'STOP GROUP_REPLICATION%' OR processlist_info LIKE 'SET GLOBAL %{FORCE_MEMBERS}%'"
 )
+# Count only client sessions. A background thread keeps the state of its last commit while it is idle.
 _COMMITS_HANG = (
-    "SELECT EXISTS (SELECT 1 FROM performance_schema.threads WHERE processlist_state = 'waiting for handler commit'"
+    "SELECT EXISTS (SELECT 1 FROM performance_schema.threads WHERE name = 'thread/sql/one_connection'"
+    " AND processlist_command <> 'Sleep' AND processlist_state = 'waiting for handler commit'"
     f" AND processlist_time >= {HANG_SECONDS}) AND NOT EXISTS (SELECT 1 FROM performance_schema.error_log"
     " WHERE logged > NOW() - INTERVAL 15 MINUTE AND data LIKE 'Disk is full%')"
 )

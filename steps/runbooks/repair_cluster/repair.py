@@ -29,7 +29,7 @@ RECOVERY_SECONDS = 60.0
 ATTEMPTS = 2
 """Number of times that the same action is taken."""
 
-_STARTS = (Kind.BOOTSTRAP, Kind.FORCE)
+_AFFECT_GROUP = (Kind.BOOTSTRAP, Kind.FORCE, Kind.STOP)
 
 
 class Repair:
@@ -128,9 +128,7 @@ class Repair:
         if action.kind is Kind.WAIT or not self._is_due(action, action.delay):
             self._wait(action.text)
             return
-        locked = (
-            list(survey.servers) if action.kind in _STARTS else [action.pod] if action.pod in survey.servers else []
-        )
+        locked = [pod for pod in survey.servers if pod == action.pod or action.kind in _AFFECT_GROUP]
         with actions.excluding_shell(survey, locked, self._surveyor.credentials):
             # Survey again, because the operator may have acted before the servers were locked.
             survey, plan = self._look()

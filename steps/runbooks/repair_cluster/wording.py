@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from steps.cluster.changes.frame import numbered, wrapped
-from steps.cluster.repair.plan import Outsider, Plan, describe_gtids
+from steps.cluster.repair.plan import SHOWN_CHARACTERS, Outsider, Plan, describe_gtids
 from steps.cluster.repair.state import Survey
 from steps.core.report.text import counted
 
@@ -17,7 +17,7 @@ def describe_plan(survey: Survey, plan: Plan, archive_note: str, notes: Iterable
         lines += wrapped(_member(survey, pod), f"  {pod}  ", indent=len(pod) + 4)
     lines += wrapped(f"binlog archive: {archive_note or _archive(survey, plan)}", "  ", indent=4)
     if plan.source and not plan.is_running:
-        lines += wrapped(f"Start from {plan.source}, with {describe_gtids(survey.servers[plan.source].held)}.")
+        lines += [f"Start from {plan.source}, which has:", *(f"  {part}" for part in _gtid_lines(survey, plan.source))]
     if plan.refusals:
         return "\n".join([*lines, *_section("Refused:", plan.refusals), *notes])
     lines += numbered([*(action.text for action in plan.actions), "write through the Router"])
@@ -54,6 +54,13 @@ def _member(survey: Survey, pod: str) -> str:
         parts.append("multi-primary mode")
     parts += [f"replication channel {name!r}" for name in status.channels]
     return ", ".join(parts)
+
+
+def _gtid_lines(survey: Survey, pod: str) -> list[str]:
+    return [
+        part if len(part) <= SHOWN_CHARACTERS else f"{part[:SHOWN_CHARACTERS]}..."
+        for part in str(survey.servers[pod].held).split(",")
+    ]
 
 
 def _archive(survey: Survey, plan: Plan) -> str:

@@ -1,0 +1,226 @@
+"""Tests of the plans of repair-cluster, and of the evidence that a server is stopped."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.cluster_set import ClusterSet
+from steps.cluster.repair.plan import Kind, Plan, Request, make_plan
+from steps.cluster.repair.pods import FINALIZERS, judge_pod, node_problem
+from steps.cluster.repair.state import Pod, Status, Survey
+from steps.cluster.topology import Member, View
+from steps.runbooks.repair_cluster.wording import describe_plan
+
+GROUP = "8a94f357-aab4-11df-86ab-c80aa9420000"
+ERRANT = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:1"
+A, B, C = PODS = ("db-0", "db-1", "db-2")
+STOPPED, RUNNING = Pod(stopped=True, detail="mysqld is stopped"), Pod(detail="its node is not Ready")
+ACCEPT = Request(accept_unreachable=True)
+NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
+
+
+def gtids(last: int, extra: str = "") -> GtidSet:
+    return GtidSet.parse(f"{GROUP}:1-{last},{extra}")
+
+
+def server(pod: str, last: int = 10, online: tuple[str, ...] = (), lost: tuple[str, ...] = (), **fields) -> Status:
+    """Return the status of a server whose UUID is its pod's name. The first of `online` is the primary."""
+    members = [Member(each, each, 3306, "ONLINE", "PRIMARY" if each == online[0] else "", "") for each in online]
+    members += [Member(each, each, 3306, "UNREACHABLE", "", "") for each in lost]
+    defaults = {
+        "view": View(pod, tuple(members), writable=online[:1] == (pod,)),
+        "executed": gtids(last),
+        "uptime": 1000,
+        "group_name": GROUP,
+        "local_address": f"{pod}:3306",
+        "registered": {each: each for each in PODS},
+    }
+    return Status(**defaults | fields)
+
+
+def survey(*members: Status | Pod, **fields) -> Survey:
+    pairs = list(zip(PODS, members, strict=True))
+    return Survey(
+        cluster="db",
+        pods={pod: each if isinstance(each, Pod) else Pod() for pod, each in pairs},
+        servers={pod: each for pod, each in pairs if isinstance(each, Status)},
+        **{"nodes_ready": True} | fields,
+    )
+
+
+def steps(plan: Plan) -> list[str]:
+    assert not plan.refusals
+    return [f"{action.kind.value} {action.pod}".strip() for action in plan.actions]
+
+
+def refusal(state: Survey, request: Request = ACCEPT) -> str:
+    return "; ".join(make_plan(state, request).refusals)
+
+
+def test_damaged_member_needs_accept_and_gets_a_rebuild_command() -> None:
+    state = survey(server(A, 9), server(B, 10), STOPPED)
+    assert "accept=unreachable" in refusal(state, Request())
+    plan = make_plan(state, ACCEPT)
+    assert steps(plan) == [f"bootstrap {B}", f"rejoin {A}"]
+    text = describe_plan(state, plan, "not enabled", [])
+    assert f"{C} does not respond and could have transactions" in text
+    assert f"rebuild-member -p cluster=db -p member={C} -p accept=unreachable" in text
+
+
+def test_received_transactions_count() -> None:
+    assert make_plan(survey(server(A, 5, received=gtids(11)), server(B, 10), STOPPED), ACCEPT).source == A
+
+
+def test_accept_does_not_waive_fencing_even_for_one_member() -> None:
+    state = survey(server(A), server(B), RUNNING)
+    assert f"fenced={C}" in refusal(state)
+    assert "accept=unreachable" in refusal(state, Request(fenced=frozenset([C])))
+    assert not refusal(state, replace(ACCEPT, fenced=frozenset([C])))
+
+
+def test_lost_quorum_is_forced_only_after_both_others_are_fenced() -> None:
+    state = survey(server(A, online=(A,), lost=(B, C)), RUNNING, RUNNING)
+    assert f"fenced={B},{C}" in refusal(state, replace(ACCEPT, fenced=frozenset([B])))
+    fenced = replace(ACCEPT, fenced=frozenset([B, C]))
+    assert [(each.kind, each.values) for each in make_plan(state, fenced).actions] == [(Kind.FORCE, (f"{A}:3306",))]
+    assert steps(make_plan(state, replace(fenced, may_force=False))) == [f"stop {A}", f"bootstrap {A}"]
+
+
+def test_other_partitions_are_stopped_before_a_quorum_is_forced() -> None:
+    alone = [server(pod, online=(pod,), lost=tuple(set(PODS) - {pod}), uptime=1) for pod in PODS]
+    assert steps(make_plan(survey(*alone), Request()))[:3] == [f"stop {B}", f"stop {C}", f"force {A}"]
+
+
+def test_survivor_is_stopped_if_a_restarted_member_has_more() -> None:
+    state = survey(server(A, 11), server(B, online=(B,), lost=(A, C)), STOPPED)
+    assert steps(make_plan(state, ACCEPT)) == [f"stop {B}", f"bootstrap {A}", f"rejoin {B}"]
+
+
+def test_unconfirmed_quorum_is_never_overridden() -> None:
+    state = survey(server(A, online=PODS), RUNNING, RUNNING)
+    assert "a group may be running" in refusal(state, replace(ACCEPT, fenced=frozenset([B, C])))
+
+
+def test_operator_gets_a_bounded_time_if_all_servers_respond() -> None:
+    recent = survey(server(A, uptime=5), server(B), server(C))
+    assert steps(make_plan(recent, Request()))[0] == "wait"
+    assert steps(make_plan(recent, Request(may_wait=False)))[0] == f"bootstrap {A}"
+    assert steps(make_plan(survey(server(A), server(B), server(C)), Request()))[0] == f"bootstrap {A}"
+
+
+def test_running_statement_is_awaited_before_a_bootstrap() -> None:
+    state = survey(server(A), server(B, busy="START GROUP_REPLICATION"), STOPPED)
+    assert steps(make_plan(state, ACCEPT))[0] == f"wait {B}"
+
+
+def test_conflict_needs_a_winner_and_shows_the_loss() -> None:
+    state = survey(server(A, 11), server(B, executed=gtids(10, ERRANT)), server(C))
+    assert "from=POD" in refusal(state)
+    plan = make_plan(state, Request(winner=A))
+    assert steps(plan) == [f"bootstrap {A}", f"rejoin {C}"] and ERRANT in plan.losses[0]
+    assert [(each.pod, each.accept) for each in plan.outsiders] == [(B, "errant-transactions")]
+    assert "only behind" in refusal(state, Request(winner=C))
+
+
+def test_different_content_under_the_same_gtids_is_a_conflict() -> None:
+    state = survey(server(A), server(B), server(C), reference=A, diverged=frozenset([B]))
+    assert "from=POD" in refusal(state)
+    assert steps(make_plan(state, Request(winner=A))) == [f"bootstrap {A}", f"rejoin {C}"]
+
+
+def test_split_brain_needs_a_winner_and_the_other_primary_stops_last() -> None:
+    state = survey(server(A, online=(A,)), server(B, online=(B, C)), server(C, online=(B, C)))
+    assert "separate groups" in refusal(state)
+    assert steps(make_plan(state, Request(winner=A))) == [f"stop {C}", f"stop {B}"]
+
+
+def test_archive_that_is_ahead_needs_accept() -> None:
+    state = survey(server(A), server(B), server(C), archived=gtids(12))
+    assert f"2 transactions ({GROUP}:11-12)" in refusal(state, Request())
+    assert not refusal(state)
+
+
+def test_empty_server_is_never_the_source_and_its_predecessor_may_need_fencing() -> None:
+    empty = server("new", executed=GtidSet(), group_name="", registered={}, uptime=1)
+    state = survey(server(A), server(B), empty)
+    assert steps(make_plan(state, ACCEPT)) == [f"bootstrap {A}", f"rejoin {B}"]
+    assert f"fenced={C}" in refusal(replace(state, nodes_ready=False))
+    assert "no responding server has the cluster's data" in refusal(survey(STOPPED, STOPPED, empty))
+
+
+def test_source_must_have_what_the_approved_plan_kept() -> None:
+    assert "planned to keep" in refusal(survey(server(A, 9), STOPPED, STOPPED), replace(ACCEPT, required=gtids(10)))
+
+
+@pytest.mark.parametrize("role", ["replica", "primary"])
+def test_cluster_set_with_other_clusters_is_refused(role) -> None:
+    state = survey(server(A, cluster_set=ClusterSet(role, "other", 2)), STOPPED, STOPPED)
+    assert "MySQL Shell" in refusal(state)
+
+
+def test_stuck_pod_is_released_first_only_if_the_restart_is_refused() -> None:
+    state = survey(server(A), server(B), replace(STOPPED, stuck=True))
+    assert steps(make_plan(state, Request())) == [f"release {C}"]
+    assert steps(make_plan(state, ACCEPT)) == [f"bootstrap {A}", f"rejoin {B}", f"release {C}"]
+
+
+def test_stuck_group_of_one_is_restarted_without_accept() -> None:
+    assert steps(make_plan(survey(server(A, online=(A,), commits_hang=True), RUNNING, RUNNING), Request())) == [
+        f"stop {A}",
+        f"bootstrap {A}",
+    ]
+    plan = make_plan(survey(server(A), RUNNING, RUNNING), Request(sole_member=A))
+    assert steps(plan) == [f"bootstrap {A}"] and not plan.losses
+
+
+def test_running_group_gets_the_small_repairs() -> None:
+    primary = server(A, online=(A, B), registered={B: B, C: C}, leftovers=("group_replication_force_members",))
+    state = survey(primary, server(B, online=(A, B)), server(C, single_primary=False))
+    assert steps(make_plan(state, Request())) == [f"reset {A}", f"register {A}", f"set-mode {C}", f"rejoin {C}"]
+    assert steps(make_plan(survey(*(server(pod, online=PODS) for pod in PODS)), Request())) == []
+
+
+def pod_with(state: dict, node: str | None = "n1", **metadata) -> dict:
+    crashed = {"terminated": {"finishedAt": "2026-01-01T11:00:00Z"}} if "never" not in metadata else {}
+    container = {"name": "mysql", "state": state, "lastState": crashed}
+    return {
+        "metadata": {"uid": "u", **metadata},
+        "spec": {"nodeName": node},
+        "status": {"containerStatuses": [container]},
+    }
+
+
+BACK_OFF = {"waiting": {"reason": "CrashLoopBackOff"}}
+DELETED = {"deletionTimestamp": "2026-01-01T11:00:00Z", "finalizers": list(FINALIZERS)}
+
+
+@pytest.mark.parametrize(
+    ("pod", "nodes", "stopped"),
+    [
+        (pod_with(BACK_OFF), {"n1": ""}, True),
+        (pod_with({"terminated": {}}, **DELETED), {"n1": ""}, True),
+        (pod_with({"terminated": {}}, **DELETED), {"n1": "is not Ready"}, False),
+        (pod_with(BACK_OFF), {}, False),
+        (pod_with(BACK_OFF), None, False),
+        (pod_with(BACK_OFF, node=None), {"n1": ""}, False),
+        (pod_with({"running": {}}), {"n1": ""}, False),
+        (pod_with({"waiting": {"reason": "ContainerCreating"}}, never=True), {"n1": ""}, False),
+        (None, {"n1": ""}, False),
+    ],
+)
+def test_only_a_live_kubelet_proves_that_a_server_is_stopped(pod, nodes, stopped) -> None:
+    judged = judge_pod(pod, nodes, NOW)
+    assert judged.stopped == stopped
+    assert judged.stuck == (stopped and "finalizers" in pod["metadata"])
+
+
+@pytest.mark.parametrize(
+    ("status", "minutes", "trusted"), [("True", 5, True), ("True", 7, False), ("Unknown", 0, False)]
+)
+def test_node_must_be_ready_and_recently_heard_from(status, minutes, trusted) -> None:
+    ready = {"type": "Ready", "status": status, "lastHeartbeatTime": (NOW - timedelta(minutes=minutes)).isoformat()}
+    assert (node_problem({"status": {"conditions": [ready]}}, NOW) == "") == trusted
