@@ -129,13 +129,13 @@ def test_conflict_needs_a_winner_and_shows_the_loss() -> None:
 def test_different_content_under_the_same_gtids_is_a_conflict() -> None:
     state = survey(server(A), server(B), server(C), reference=A, diverged=frozenset([B]))
     assert "from=POD" in refusal(state)
-    assert steps(make_plan(state, Request(winner=A))) == [f"bootstrap {A}", f"rejoin {C}"]
+    assert steps(make_plan(state, Request(winner=A))) == [f"exclude {B}", f"bootstrap {A}", f"rejoin {C}"]
 
 
 def test_split_brain_needs_a_winner_and_the_other_primary_stops_last() -> None:
     state = survey(server(A, online=(A,)), server(B, online=(B, C)), server(C, online=(B, C)))
     assert "separate groups" in refusal(state)
-    assert steps(make_plan(state, Request(winner=A))) == [f"stop {C}", f"stop {B}"]
+    assert steps(make_plan(state, Request(winner=A))) == [f"exclude {C}", f"exclude {B}"]
 
 
 def test_archive_that_is_ahead_needs_accept() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from uuid import uuid4
 
 import mysql.connector
 
@@ -41,6 +42,10 @@ def take(kube: Kube, credentials: Credentials, survey: Survey, action: Action) -
                 reset_variables(connection)
             case Kind.STOP:
                 query(connection, "STOP GROUP_REPLICATION")
+            case Kind.EXCLUDE:
+                # An empty transaction commits although the server is read-only.
+                for statement in ("STOP GROUP_REPLICATION", f"SET gtid_next = '{uuid4()}:1'", "BEGIN", "COMMIT"):
+                    query(connection, statement)
             case Kind.SET_MODE:
                 _set_mode(connection, single_primary=action.values == ("ON",))
             case Kind.BOOTSTRAP:

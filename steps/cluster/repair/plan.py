@@ -26,6 +26,7 @@ class Kind(Enum):
     WAIT = "wait"
     RESET = "reset"
     STOP = "stop"
+    EXCLUDE = "exclude"
     SET_MODE = "set-mode"
     BOOTSTRAP = "bootstrap"
     FORCE = "force"
@@ -152,7 +153,7 @@ def _end_split(survey: Survey, request: Request) -> Plan:
     return Plan(
         situation=situation,
         source=request.winner,
-        actions=tuple(_stop(pod) for pod in others),
+        actions=tuple(_exclude(pod) for pod in others),
         losses=(f"everything that was written to {join_names(others)} since the groups separated is lost",),
     )
 
@@ -196,7 +197,7 @@ def _complete_group(survey: Survey, request: Request, group: list[str]) -> Plan:
         situation=situation,
         source=primary,
         is_running=True,
-        actions=(*_resets(survey), *registrations, *rejoins, *releases),
+        actions=(*_exclusions(survey, primary, outside), *_resets(survey), *registrations, *rejoins, *releases),
         outsiders=outsiders,
         losses=tuple(_known_losses(survey, primary, outside)),
         refusals=tuple(refusals),
@@ -257,7 +258,15 @@ def _restart_group(survey: Survey, request: Request) -> Plan:
     return Plan(
         situation=situation,
         source=source,
-        actions=(*waits, *_resets(survey), *stops, *start, *rejoins, *_releases(survey, RELEASE_SECONDS)),
+        actions=(
+            *waits,
+            *_resets(survey),
+            *stops,
+            *_exclusions(survey, source, outside),
+            *start,
+            *rejoins,
+            *_releases(survey, RELEASE_SECONDS),
+        ),
         outsiders=outsiders,
         losses=(*unknown, *known),
         refusals=tuple(refusals),
@@ -298,8 +307,8 @@ def _choose_source(survey: Survey, request: Request) -> tuple[str, list[str]]:
 
 def _conflicts(survey: Survey, source: str, pod: str) -> bool:
     """Return whether `pod` has anything that `source` lacks."""
-    differs = {source, pod} & survey.diverged and survey.reference in (source, pod)
-    return bool(differs) or not survey.servers[source].held.contains(survey.servers[pod].held)
+    differs = not survey.diverged.isdisjoint({source, pod}) and survey.reference in (source, pod)
+    return differs or not survey.servers[source].held.contains(survey.servers[pod].held)
 
 
 def _replaced(survey: Survey, source: str) -> list[str]:
@@ -401,8 +410,7 @@ def _rejoins(
         if status is None:
             outsiders.append(Outsider(pod, f"it does not respond, and {survey.pods[pod].detail}", "unreachable"))
         elif pod in survey.diverged:
-            errant = "" if group.held.contains(status.held) else ",errant-transactions"
-            outsiders.append(Outsider(pod, "its data differs from the group's", f"divergence{errant}"))
+            outsiders.append(Outsider(pod, "its data differs from the group's", "divergence,errant-transactions"))
         elif not group.held.contains(status.held):
             outsiders.append(Outsider(pod, "it has transactions that the group lacks", "errant-transactions"))
         elif status.uuid not in group.registered or not status.group_name:
@@ -418,6 +426,22 @@ def _rejoins(
         else:
             actions += [*_mode_changes(survey, pod, single_primary), Action(Kind.REJOIN, pod, f"rejoin {pod}")]
     return actions, tuple(outsiders)
+
+
+def _exclusions(survey: Survey, source: str, pods: list[str]) -> list[Action]:
+    """Return the actions that keep servers with a discarded history out of the group.
+
+    The operator compares only GTIDs, and the group reuses those of the discarded transactions. Only a GTID from another
+    source keeps such a server out.
+    """
+    kept = survey.servers[source]
+    actions = []
+    for pod in pods:
+        if (status := survey.servers.get(pod)) and status.registered and _conflicts(survey, source, pod):
+            sources = {name.partition(":")[0] for name in (status.held - kept.held).parts}
+            if sources <= {kept.group_name}:
+                actions.append(_exclude(pod))
+    return actions
 
 
 def _mode_changes(survey: Survey, pod: str, single_primary: bool) -> list[Action]:
@@ -450,6 +474,10 @@ def _releases(survey: Survey, delay: float) -> list[Action]:
 
 def _stop(pod: str) -> Action:
     return Action(Kind.STOP, pod, f"stop Group Replication on {pod}")
+
+
+def _exclude(pod: str) -> Action:
+    return Action(Kind.EXCLUDE, pod, f"keep {pod} out of the group, by giving it an empty errant transaction")
 
 
 def _bootstrap(pod: str) -> Action:

@@ -29,7 +29,7 @@ RECOVERY_SECONDS = 60.0
 ATTEMPTS = 2
 """Number of times that the same action is taken."""
 
-_AFFECT_GROUP = (Kind.BOOTSTRAP, Kind.FORCE, Kind.STOP)
+_AFFECT_GROUP = (Kind.BOOTSTRAP, Kind.FORCE, Kind.STOP, Kind.EXCLUDE)
 
 
 class Repair:
@@ -75,7 +75,7 @@ class Repair:
         pending = [action for action in plan.actions if not self._is_abandoned(action, plan)]
         # Delays run concurrently, and start again if an action was unnecessary in between.
         self._since = {key: self._since.get(key, now()) for key in [*pending, plan.situation]}
-        if plan.is_running and plan.source and not self._was_written and not _hides_primary(plan):
+        if plan.is_running and plan.source and not self._was_written and not _must_act_first(plan):
             # Write before any member joins. A group of one that is stuck shows that only by a commit that hangs.
             self._write(survey, plan)
         elif pending:
@@ -181,10 +181,10 @@ class Repair:
         route = self._write(survey, plan)
         group = survey.groups[0]
         # The new group reuses the GTIDs of lost transactions, so the operator cannot tell that a member has them.
-        for pod in self._saved("unchecked"):
-            if pod in group and pod != plan.source and self._surveyor.differs(survey, plan.source, pod):
+        for pod in group:
+            if pod != plan.source and self._surveyor.differs(survey, plan.source, pod):
                 raise VerdictFail(
-                    f"{survey.cluster} accepts writes, but {pod} has rejoined with transactions that the group lost. "
+                    f"{survey.cluster} accepts writes, but {pod} is in the group with other data than {plan.source}. "
                     f"To repair the cluster, {ADVICE}."
                 )
         failed = [
@@ -222,9 +222,12 @@ class Repair:
         self._waiting_for = reason
 
 
-def _hides_primary(plan: Plan) -> bool:
-    """Return whether the primary is missing from the cluster metadata, so that Routers send no clients to it."""
-    return any(action.kind is Kind.REGISTER and action.pod == plan.source for action in plan.actions)
+def _must_act_first(plan: Plan) -> bool:
+    """Return whether the Routers do not know the primary, or a write could let a diverged server rejoin."""
+    return any(
+        action.kind is Kind.EXCLUDE or (action.kind is Kind.REGISTER and action.pod == plan.source)
+        for action in plan.actions
+    )
 
 
 def _recovering(survey: Survey) -> list[str]:
