@@ -45,6 +45,7 @@ def judge_pod(pod: Object | None, nodes: dict[str, str] | None, now: datetime) -
     node = pod["spec"].get("nodeName")
     containers = [*(status.get("initContainerStatuses") or []), *(status.get("containerStatuses") or [])]
     state: Object = next((each.get("state") or {} for each in containers if each["name"] == CONTAINER), {})
+    has_started = any(last_change(pod, each["name"]) for each in containers)
     stopped = changing = False
     if not node:
         detail = "its pod is not scheduled"
@@ -56,13 +57,13 @@ def judge_pod(pod: Object | None, nodes: dict[str, str] | None, now: datetime) -
         started = last_change(pod, CONTAINER)
         changing = is_terminating(pod) or (started is not None and now - started < STARTUP)
         detail = f"its container is running on {node}"
-    elif any(last_change(pod, each["name"]) for each in containers):
+    elif last_change(pod, CONTAINER) or (has_started and not any(nodes.values())):
         stopped = True
         reason = (state.get("waiting") or state.get("terminated") or {}).get("reason") or "not running"
         detail = f"mysqld is stopped on {node} ({'Terminating' if is_terminating(pod) else reason})"
     else:
         changing = True
-        detail = f"its pod has not started on {node}"
+        detail = f"mysqld has not started in its pod on {node}"
     return Pod(
         uid=str(pod["metadata"]["uid"]),
         address=str(status.get("podIP") or ""),

@@ -1,0 +1,187 @@
+"""Tests of the steps of repair-cluster with real servers and no operator."""
+
+from __future__ import annotations
+
+import json
+from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from apiserver_help import object_of
+from binlog_help import Archived, sql
+from group_cluster import make_cluster
+from mysql_group import FORGET, GROUP, ROOT, mysql_group
+from platform_help import own_subnet
+from server_fixtures import own_kube as own_kube  # Imported as the pytest fixture `kube`.
+from stuck_group import join_and_die
+from waiting import eventually
+
+from steps.clients.mysql.connection import close, query
+from steps.clients.mysql.held_gtids import held_gtids
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.locks import cluster_lock, multi_primary
+from steps.cluster.locks.hold import acquire_lock
+from steps.cluster.locks.record import ClusterLock
+from steps.cluster.operator.names import METADATA
+from steps.cluster.repair import plan
+from steps.cluster.resource import Cluster
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.topology import read_topology
+from steps.core.errors import BadParameters, Refused, TimedOut
+from steps.runbooks.repair_cluster.archive import read_archived
+from steps.runbooks.repair_cluster.step import repair_cluster, repair_preflight
+from steps.runs.rollback.step import drill_undo
+
+pytestmark = pytest.mark.timeout(1200)
+NO_DECISIONS = {"accept": None, "winner": None, "fenced": None}
+BOOTSTRAP = "group_replication_bootstrap_group"
+
+
+def preflight(**decisions):
+    return repair_preflight.function("tiphys", "demo", "run-1", **NO_DECISIONS | decisions, dry_run=True)
+
+
+def repair(timeout_seconds=600, **decisions):
+    options = NO_DECISIONS | decisions
+    return repair_cluster.function(
+        "tiphys", "demo", "run-1", **options, timeout_seconds=timeout_seconds, kept_gtids=None
+    )
+
+
+def adopt(kube, servers):
+    """Make `servers` the cluster `demo`, which has no Routers."""
+    make_cluster(kube)
+    kube.patch_cluster("demo", {"spec": {"instances": len(servers), "router": None}})
+    for number in range(3):
+        if number < len(servers):
+            kube.patch("pods", f"demo-{number}", {"status": {"podIP": servers[number].address}}, subresource="status")
+        else:
+            kube.delete("pods", f"demo-{number}", grace_seconds=0)
+
+
+@pytest.fixture
+def running(kube, group):
+    adopt(kube, group)
+    return group
+
+
+@contextmanager
+def own_group(kube, folder, size):
+    with mysql_group(folder, [f"{own_subnet(73)}.{number + 1}" for number in range(size)]) as servers:
+        adopt(kube, servers)
+        yield servers
+
+
+def test_member_that_the_metadata_lacks_is_registered(kube, running, monkeypatch):
+    monkeypatch.setattr(plan, "REGISTER_PRIMARY_SECONDS", 0)
+    primary = running[0]
+    ((uuid,),) = sql(primary, "SELECT @@server_uuid")
+    attributes = json.dumps({"group_replication_group_name": GROUP})
+    cluster = f"REPLACE INTO {METADATA}.clusters (cluster_id, cluster_name, attributes)"
+    sql(primary, f"{cluster} VALUES ('{GROUP}', 'demo', '{attributes}')", FORGET % f"'{uuid}'")
+    assert "add demo-0 to the cluster metadata" in preflight().plan
+    assert repair().new_primary == "demo-0"
+    entry = f"SELECT endpoint, attributes->>'$.recoveryAccountUser' FROM {METADATA}.v2_instances"
+    assert sql(primary, f"{entry} WHERE mysql_server_uuid = '{uuid}'") == [(f"{primary.address}:3306", "repl")]
+
+
+def test_active_run_keeps_its_lock_while_the_group_runs_and_a_stale_lock_is_restored(kube, running):
+    lock = ClusterLock("restart-1", "rolling-restart", cluster_lock.now())
+    acquire_lock(kube, "demo", lock)
+    holding = {"mutex": {"holding": [{"mutex": "tiphys/Mutex/change-demo", "holder": "tiphys/restart-1"}]}}
+    status = {"phase": "Running", "synchronization": holding}
+    kube.create("workflows", object_of("Workflow", "restart-1", "argoproj.io/v1alpha1", spec={}, status=status))
+    with pytest.raises(Refused, match="locked by workflow 'restart-1'") as refused:
+        preflight()
+    assert "tiphys terminate restart-1" in refused.value.outputs.plan
+    with pytest.raises(Refused, match="locked by"):
+        repair()
+    kube.delete("workflows", "restart-1")
+    assert "The lock of restart-1 is restored" in repair().summary
+    assert cluster_lock.read(kube.cluster("demo")) == lock
+
+
+def test_multi_primary_annotation_does_not_become_a_lock(kube, running):
+    multi_primary.write(kube, "demo", multi_primary.MultiPrimaryMode("topology-1", cluster_lock.now(), "demo-0"))
+    repair()
+    assert cluster_lock.read_annotation(kube.cluster("demo")) is None
+
+
+def test_exit_handler_resets_the_bootstrap_flag_of_a_killed_step(kube, running):
+    state = {"actions": ["bootstrap"], "source": "demo-0"}
+    acquire_lock(kube, "demo", ClusterLock("run-1", "repair-cluster", cluster_lock.now(), state))
+    sql(running[0], f"SET PERSIST {BOOTSTRAP} = ON")
+    drill_undo.function("tiphys", "demo", "run-1", True)
+    persisted = f"SELECT COUNT(*) FROM performance_schema.persisted_variables WHERE variable_name = '{BOOTSTRAP}'"
+    assert sql(running[0], f"SELECT @@{BOOTSTRAP}, ({persisted})") == [(0, 0)]
+
+
+@pytest.mark.parametrize("decision", [{"winner": "other-1"}, {"fenced": "1,x"}, {"accept": "divergence"}])
+def test_bad_decision_is_rejected(kube, decision):
+    make_cluster(kube)
+    with pytest.raises(BadParameters):
+        preflight(**decision)
+
+
+def test_archived_transactions_are_read(group, own_moto_bucket, monkeypatch):
+    source = Archived(group, own_moto_bucket)
+    with source.archiving():
+        written = source.commit("CREATE SCHEMA IF NOT EXISTS archived")
+    monkeypatch.setattr(Bucket, "from_environment", lambda: own_moto_bucket)
+    cluster = Cluster(source.resource)
+    assert read_archived(cluster) == (None, "not enabled")
+    cluster["metadata"]["labels"] = {BINLOGS_LABEL: "on"}
+    assert read_archived(cluster)[0].contains(written)
+    cluster["metadata"]["creationTimestamp"] = (datetime.now(UTC) + timedelta(days=1)).isoformat()
+    assert read_archived(cluster) == (None, "empty")
+
+
+@pytest.mark.soak
+def test_relay_log_is_applied_and_a_leftover_mode_is_corrected(kube, tmp_path):
+    with own_group(kube, tmp_path, 3) as (primary, behind, other):
+        sql(other, "STOP GROUP_REPLICATION", "SET PERSIST group_replication_single_primary_mode = OFF")
+        sql(other, "SET PERSIST group_replication_enforce_update_everywhere_checks = ON")
+        sql(primary, "CREATE SCHEMA shop", "CREATE TABLE shop.t (id INT PRIMARY KEY)")
+        eventually(lambda: sql(behind, "SELECT 1 FROM information_schema.tables WHERE table_schema = 'shop'"))
+        blocker = behind.connect()
+        query(blocker, "LOCK TABLES shop.t READ")
+        sql(primary, *(f"INSERT INTO shop.t VALUES ({row})" for row in range(20)))
+        written = held_gtids(primary.address, "demo-0", ROOT)
+        eventually(lambda: held_gtids(behind.address, "demo-1", ROOT).contains(written))
+        for server in (primary, behind):
+            server.kill()
+        close(blocker)
+        behind.start()
+        behind.wait()
+
+        assert "20 of them not applied yet" in preflight(accept="unreachable", fenced="0").plan
+        assert repair(accept="unreachable", fenced="0").new_primary == "demo-1"
+        assert read_topology(kube, "demo").online == 2
+        eventually(lambda: sql(other, "SELECT COUNT(*) FROM shop.t") == [(20,)])
+
+
+@pytest.mark.soak
+def test_repair_waits_for_the_instance_lock_of_mysql_shell(kube, tmp_path, monkeypatch):
+    monkeypatch.setattr(plan, "OPERATOR_SECONDS", 0)
+    with own_group(kube, tmp_path, 1) as (server,):
+        function = "CREATE FUNCTION service_get_write_locks RETURNS INT SONAME 'locking_service.so'"
+        sql(server, function, "STOP GROUP_REPLICATION")
+        shell = server.connect()
+        query(shell, "SELECT service_get_write_locks('AdminAPI_instance', 'AdminAPI_lock', 0)")
+        with pytest.raises(TimedOut, match="MySQL Shell is working on demo-0. Nothing was changed"):
+            repair(timeout_seconds=5)
+        close(shell)
+        assert repair().new_primary == "demo-0"
+
+
+# The driver does not close the socket of a lost connection, which causes a warning during garbage collection.
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning", "ignore::ResourceWarning")
+@pytest.mark.soak
+def test_stuck_group_of_one_is_restarted_without_accept(kube, tmp_path):
+    with own_group(kube, tmp_path, 2) as (left, joiner):
+        sql(joiner, "STOP GROUP_REPLICATION")
+        join_and_die(left, joiner)
+        ((acknowledged,),) = sql(left, "SELECT COUNT(*) FROM lasting.t")
+        summary = repair().summary
+        assert "bootstrap the group on demo-0" in summary and "Could be lost" not in summary
+        assert sql(left, "SELECT COUNT(*) FROM lasting.t")[0][0] >= acknowledged
