@@ -12,7 +12,7 @@ from steps.cluster.topology import View
 
 @dataclass(frozen=True, kw_only=True)
 class Status:
-    """What a server reports about itself.
+    """The state of a server, read over SQL.
 
     Attributes:
         received: Transactions that the group delivered to the relay log. Some may not be applied yet.
@@ -68,7 +68,7 @@ class Status:
 
 @dataclass(frozen=True, kw_only=True)
 class Pod:
-    """What Kubernetes reports about a server. The pod itself may not exist.
+    """The state of a server according to Kubernetes. The pod itself may not exist.
 
     Attributes:
         detail: The state of the pod and its node, as a clause.

@@ -70,7 +70,7 @@ class Repair:
         """Take the next action, if it is due. Return the result if the repair is complete."""
         survey, plan = self._look()
         if plan.refusals:
-            self._refuse_unless_settling(plan)
+            self._refuse_unless_settling(plan, self._settle_seconds if survey.absent else SETTLE_SECONDS)
             return None
         pending = [action for action in plan.actions if not self._is_abandoned(action, plan)]
         # Delays run concurrently, and start again if an action was unnecessary in between.
@@ -100,10 +100,10 @@ class Repair:
             self._held.save({"sole_member": ""})
         return survey, plan
 
-    def _refuse_unless_settling(self, plan: Plan) -> None:
+    def _refuse_unless_settling(self, plan: Plan, seconds: float) -> None:
         self._since = {"refused": self._since.get("refused", now())}
         has_acted = bool(self._saved("actions"))
-        if (plan.may_clear or has_acted) and not self._is_due("refused", self._settle_seconds):
+        if (plan.may_clear or has_acted) and not self._is_due("refused", seconds):
             self._wait("; ".join(plan.refusals))
         elif has_acted:
             raise Refused(f"Refused to go on: {'; '.join(plan.refusals)}. {self._history()}")
@@ -180,7 +180,7 @@ class Repair:
     def _finish(self, survey: Survey, plan: Plan) -> str:
         route = self._write(survey, plan)
         group = survey.groups[0]
-        # The new group reuses the GTIDs of lost transactions, so the operator cannot tell that a member has them.
+        # The new group reuses the GTIDs of lost transactions, so the operator cannot detect that a member has them.
         for pod in group:
             if pod != plan.source and self._surveyor.differs(survey, plan.source, pod):
                 raise VerdictFail(
