@@ -200,10 +200,9 @@ class Repair:
         if recovering := _recovering(survey):
             headline += f" Still catching up: {', '.join(recovering)}."
         lines = rebuild_commands(survey.cluster, [*plan.outsiders, *failed])
-        if unchecked := [pod for pod in self._saved("unchecked") if pod in survey.absent]:
-            lines.append(
-                f"Rebuild {', '.join(unchecked)} even if it starts again: it could rejoin with different data."
-            )
+        for pod in self._saved("unchecked"):
+            if pod in survey.absent:
+                lines.append(f"Rebuild {pod} even if it starts again: it could rejoin with different data.")
         if other := self._held.lock.suspended:
             lines.append(f"The lock of {other.workflow} is restored, so that its rollback can finish.")
         losses = self._saved("losses") or list(plan.losses)
