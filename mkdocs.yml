@@ -72,14 +72,18 @@ nav:
       - restore.md
       - physical-restore.md
       - point-in-time.md
+      - cluster-down.md
       - disaster-recovery.md
   - Operate:
       - safety.md
       - operations.md
       - gitops.md
       - resources.md
-      - check-cluster.md
+      - storage.md
       - purge-binlogs.md
+      - credentials.md
+      - check-cluster.md
+      - compare-members.md
       - fleet.md
       - incident-report.md
       - notifications.md

@@ -34,7 +34,7 @@ _TEXTS = {
     ),
     Kind.DISK_FULL: (
         "The disk of {pods} filled up",
-        "Enlarge the volume, or run PURGE BINARY LOGS for logs that are no longer needed. Do not delete files by hand.",
+        "Run purge-binlogs or resize-storage. PURGE BINARY LOGS hangs on a full disk. Do not delete files by hand.",
     ),
     Kind.OOM_KILLED: (
         "mysqld in {pods} was killed for lack of memory",

@@ -18,8 +18,8 @@ _ADVICE = {
     20: "Open the report to see which check or budget failed.",
     21: "The result says nothing about the cluster. Read the report, and repeat the run.",
     22: "Read the report, and check the cluster before you repeat the run.",
-    30: "Follow the advice for each finding in the report.",
-    31: "Follow the advice for each finding in the report.",
+    30: "Follow the advice for each finding.",
+    31: "Follow the advice for each finding.",
     40: "Check the objects that the error lists before you use the restored data.",
     75: "A dependency stayed unavailable through all retries. Start the run again when it is back.",
 }
