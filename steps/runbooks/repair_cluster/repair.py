@@ -230,4 +230,8 @@ def _must_act_first(plan: Plan) -> bool:
 
 
 def _recovering(survey: Survey) -> list[str]:
-    return [pod for pod, status in survey.servers.items() if status.state == "RECOVERING"]
+    """Return the responding servers that the group has admitted but that are not ONLINE in it yet."""
+    group = survey.groups[0]
+    admitted = {uuid for pod in group for uuid in survey.servers[pod].peers}
+    online = [pod for pod in group if survey.servers[pod].state == "ONLINE"]
+    return [pod for pod, status in survey.servers.items() if status.uuid in admitted and pod not in online]
