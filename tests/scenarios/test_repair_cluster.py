@@ -171,21 +171,34 @@ def test_random_outage_has_one_primary_and_no_unannounced_loss(outages: Outages,
             assert set(asked[1].split(",")) == set(isolated)
             assert platform.run("repair-cluster", cluster=NAME, dry_run="false", **decisions).phase == "Failed"
             decisions["fenced"] = asked[1]
-        done = repair(outages, **decisions)
+        done = platform.run("repair-cluster", cluster=NAME, dry_run="false", **decisions)
+        if "planned to keep" in platform.logs(done):
+            # The operator has forced a quorum on a member that was behind.
+            done = platform.run("repair-cluster", cluster=NAME, dry_run="false", **decisions)
+        assert done.phase == "Succeeded", platform.logs(done)
+        print(done.outputs["plan"], done.outputs["summary"], sep="\n")
         count = len(writes)
         wait_for(lambda: len(writes) > count + 5, "writes after the repair")
+
+        primary = done.outputs["new-primary"]
+        lost = {write.id for write in list(writes)} - outages.rows(primary)
+        for pod in {write.pod for write in writes if write.id in lost}:
+            warnings = " ".join(done.outputs["plan"].partition("Could be lost:")[2].split())
+            assert pod in warnings, f"{len(lost)} writes were lost without a warning about {pod}"
 
         for pod in isolated:
             # `fenced` promises that the server restarts before it reaches anything again.
             with suppress(OSError, AssertionError):
                 os.kill(files[pod].pid(), signal.SIGKILL)
             outages.reconnect(pod)
-        for pod in damaged:
-            files[pod].undo_damage()
-        lost = {write.id for write in writes} - outages.rows(done.outputs["new-primary"])
-        assert not lost or "Could be lost" in done.outputs["plan"], f"{len(lost)} writes were lost without a warning"
-        if lost:
-            run_printed_commands(outages, done)
+        # Rebuild the members that can have other data, and let the rest return.
+        for pod in pods:
+            is_out = f"member={pod}" in done.outputs["summary"]
+            if is_out and (pod == pods[0] or pod not in damaged + isolated):
+                accept = "unreachable,divergence,errant-transactions"
+                platform.succeeds("rebuild-member", cluster=NAME, member=pod, accept=accept)
+            elif pod in damaged:
+                files[pod].undo_damage()
         outages.wait_until_responding(*pods)
         repair(outages)
         pods = outages.roles()

@@ -11,7 +11,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.cluster_set import ClusterSet
 from steps.cluster.repair.plan import Kind, Plan, Request, make_plan
 from steps.cluster.repair.pods import FINALIZERS, judge_pod, node_problem
-from steps.cluster.repair.state import Pod, Status, Survey
+from steps.cluster.repair.state import FORCING, Pod, Status, Survey
 from steps.cluster.topology import Member, View
 from steps.runbooks.repair_cluster.wording import describe_plan
 
@@ -115,6 +115,12 @@ def test_operator_gets_a_bounded_time_if_all_servers_respond() -> None:
 def test_running_statement_is_awaited_before_a_bootstrap() -> None:
     state = survey(server(A), server(B, busy="START GROUP_REPLICATION"), STOPPED)
     assert steps(make_plan(state, ACCEPT))[0] == f"wait {B}"
+
+
+def test_loss_from_the_operators_forced_quorum_is_shown_and_the_richer_server_is_kept_out() -> None:
+    plan = make_plan(survey(server(A, 12), server(B, online=(B,), lost=(A, C), busy=FORCING), STOPPED), Request())
+    assert steps(plan) == [f"exclude {A}", f"wait {B}"]
+    assert f"{A} has 2 transactions ({GROUP}:11-12) that {B} lacks" in plan.losses
 
 
 def test_conflict_needs_a_winner_and_shows_the_loss() -> None:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.repair.state import Survey
+from steps.cluster.repair.state import FORCING, Survey
 from steps.core.report.text import counted, join_names
 
 OPERATOR_SECONDS = 120
@@ -124,6 +124,8 @@ def make_plan(survey: Survey, request: Request) -> Plan:
         return _end_split(survey, request)
     if groups:
         return _complete_group(survey, request, groups[0])
+    if forcing := next((pod for pod, status in servers.items() if status.busy == FORCING), ""):
+        return _await_forced_quorum(survey, forcing)
     plan = _restart_group(survey, request)
     if plan.refusals and (releases := _releases(survey, delay=0)):
         situation = f"{plan.situation}. Pods are stuck in Terminating; the plan is made again after they are replaced"
@@ -201,6 +203,16 @@ def _complete_group(survey: Survey, request: Request, group: list[str]) -> Plan:
         outsiders=outsiders,
         losses=tuple(_known_losses(survey, primary, outside)),
         refusals=tuple(refusals),
+    )
+
+
+def _await_forced_quorum(survey: Survey, pod: str) -> Plan:
+    """Plan for a quorum that is already being forced. The operator does that without comparing transactions."""
+    outside = [name for name, status in survey.servers.items() if not status.peers]
+    return Plan(
+        situation=f"a quorum is being forced on {pod}, which cannot be interrupted",
+        actions=(*_exclusions(survey, pod, outside), *_waits(survey)),
+        losses=(*_unreachable_losses(survey, pod), *_known_losses(survey, pod, outside)),
     )
 
 

@@ -9,6 +9,9 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.cluster_set import ClusterSet
 from steps.cluster.topology import View
 
+FORCING = "a forced quorum"
+"""The value of `Status.busy` while `group_replication_force_members` is being set."""
+
 
 @dataclass(frozen=True, kw_only=True)
 class Status:

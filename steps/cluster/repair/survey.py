@@ -19,7 +19,7 @@ from steps.cluster.health.read_outage import REJECTING_SQL, STUCK_SECONDS
 from steps.cluster.locks import multi_primary
 from steps.cluster.operator.registered import INSTANCES_SQL
 from steps.cluster.repair.pods import judge_pod, node_problem
-from steps.cluster.repair.state import Pod, Status, Survey
+from steps.cluster.repair.state import FORCING, Pod, Status, Survey
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.topology import Member, Topology, query_view
 from steps.core.errors import Refused, StepError, Temporary
@@ -38,7 +38,7 @@ _VARIABLES = (
 _CHANNELS = "SELECT channel_name, received_transaction_set FROM performance_schema.replication_connection_status"
 _UPTIME = "SELECT variable_value FROM performance_schema.global_status WHERE variable_name = 'Uptime'"
 _BUSY = (
-    "SELECT IF(processlist_info LIKE 'SET%', 'a forced quorum', UPPER(LEFT(processlist_info, 23)))"
+    f"SELECT IF(processlist_info LIKE 'SET%', '{FORCING}', UPPER(LEFT(processlist_info, 23)))"
     " FROM performance_schema.threads WHERE processlist_info LIKE 'START GROUP_REPLICATION%'"
     f" OR processlist_info LIKE 'STOP GROUP_REPLICATION%' OR processlist_info LIKE 'SET GLOBAL %{FORCE_MEMBERS}%'"
 )

@@ -128,7 +128,8 @@ class Repair:
         if action.kind is Kind.WAIT or not self._is_due(action, action.delay):
             self._wait(action.text)
             return
-        locked = [pod for pod in survey.servers if pod == action.pod or action.kind in _AFFECT_GROUP]
+        idle = [pod for pod, status in survey.servers.items() if not status.busy]
+        locked = [pod for pod in idle if pod == action.pod or action.kind in _AFFECT_GROUP]
         with actions.excluding_shell(survey, locked, self._surveyor.credentials):
             # Survey again, because the operator may have acted before the servers were locked.
             survey, plan = self._look()
