@@ -195,7 +195,7 @@ def test_random_outage_has_one_primary_and_no_unannounced_loss(outages: Outages,
         for pod in pods:
             is_out = f"member={pod}" in done.outputs["summary"]
             if is_out and (pod == pods[0] or pod not in damaged + isolated):
-                accept = "unreachable,divergence,errant-transactions"
+                accept = "unreachable,divergence,errant-transactions,newer-data"
                 platform.succeeds("rebuild-member", cluster=NAME, member=pod, accept=accept)
             elif pod in damaged:
                 files[pod].undo_damage()

@@ -71,6 +71,11 @@ def test_damaged_member_needs_accept_and_gets_a_rebuild_command() -> None:
     assert f"rebuild-member -p cluster=db -p member={C} -p accept=unreachable" in text
 
 
+def test_rebuild_commands_work_if_most_members_are_out() -> None:
+    plan = make_plan(survey(server(A), STOPPED, STOPPED), ACCEPT)
+    assert [each.accept for each in plan.outsiders] == ["unreachable,newer-data"] * 2
+
+
 def test_received_transactions_count() -> None:
     assert make_plan(survey(server(A, 5, received=gtids(11)), server(B, 10), STOPPED), ACCEPT).source == A
 

@@ -437,6 +437,8 @@ def _rejoins(
             actions += [wait for wait in _waits(survey) if wait.pod == pod]
         else:
             actions += [*_mode_changes(survey, pod, single_primary), Action(Kind.REJOIN, pod, f"rejoin {pod}")]
+    if 2 * len(survey.absent) > len(survey.pods):
+        outsiders = [replace(each, accept=f"{each.accept},newer-data".lstrip(",")) for each in outsiders]
     return actions, tuple(outsiders)
 
 

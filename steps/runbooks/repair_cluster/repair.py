@@ -72,6 +72,7 @@ class Repair:
         if plan.refusals:
             self._refuse_unless_settling(plan, self._settle_seconds if survey.absent else SETTLE_SECONDS)
             return None
+        self._record_losses(survey, plan)
         pending = [action for action in plan.actions if not self._is_abandoned(action, plan)]
         # Delays run concurrently, and start again if an action was unnecessary in between.
         self._since = {key: self._since.get(key, now()) for key in [*pending, plan.situation]}
@@ -135,6 +136,7 @@ class Repair:
             survey, plan = self._look()
             pending = [each for each in plan.actions if not self._is_abandoned(each, plan)]
             if not plan.refusals and pending[:1] == [action]:
+                self._record_losses(survey, plan)
                 self._record(survey, plan, action)
                 self._take(survey, action)
 
@@ -144,11 +146,17 @@ class Repair:
             source = survey.servers[plan.source]
             state["source"] = plan.source
             state["required"] = str(source.held)
-            state["losses"] = list(dict.fromkeys([*self._saved("losses"), *plan.losses]))
-            state["unchecked"] = sorted({*self._saved("unchecked"), *survey.absent})
             if source.commits_hang and len(survey.groups) == 1:
                 state["sole_member"] = source.uuid
         self._held.save(state)
+
+    def _record_losses(self, survey: Survey, plan: Plan) -> None:
+        """Store the losses of a restart for the summary, also if the operator carries the restart out."""
+        if not plan.is_running and not set(plan.losses) <= set(self._saved("losses")):
+            unchecked = sorted({*self._saved("unchecked"), *survey.absent})
+            self._held.save(
+                {"losses": list(dict.fromkeys([*self._saved("losses"), *plan.losses])), "unchecked": unchecked}
+            )
 
     def _take(self, survey: Survey, action: Action) -> None:
         log("repair-action-started", action=action.kind.value, pod=action.pod, what=action.text)
