@@ -13,6 +13,7 @@ resources:
   - notify-state.yaml
   - probe.yaml
   - roles-compare-members.yaml
+  - roles-repair-cluster.yaml
   - roles-resize-storage.yaml
   - roles-rotate-credentials.yaml
   - roles-set-resources.yaml
@@ -49,6 +50,7 @@ resources:
   - workflows/reap.yaml
   - workflows/rebuild-member.yaml
   - workflows/recover-table.yaml
+  - workflows/repair-cluster.yaml
   - workflows/resize-storage.yaml
   - workflows/restore.yaml
   - workflows/rolling-restart.yaml

@@ -70,21 +70,3 @@ subjects:
   - kind: ServiceAccount
     name: tiphys-repairs
     namespace: tiphys
----
-# A pod's status proves that its server is stopped only if its node is Ready. Without this binding, the user must
-# confirm every absent member with `fenced`.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: tiphys-repairs
-  labels:
-    app.kubernetes.io/part-of: tiphys
-    tiphys.dev/part: nodes
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: tiphys-nodes
-subjects:
-  - kind: ServiceAccount
-    name: tiphys-repairs
-    namespace: tiphys

@@ -2,22 +2,20 @@
 
 from __future__ import annotations
 
-import os
-import signal
 import threading
-import time
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
-from mysql_group import REPLICATION, ROOT, Server, mysql_group
+from mysql_group import REPLICATION, ROOT, mysql_group
 from operator_help import member
 from platform_help import own_subnet
+from stuck_group import join_and_die
 from waiting import eventually
 
-from steps.clients.mysql.connection import close, query
+from steps.clients.mysql.connection import query
 from steps.cluster.health import read_outage
 from steps.cluster.topology import majority_topology, read_views
 from tiphys.local.innodbcluster.accounts import Account
@@ -85,50 +83,6 @@ def test_bootstrap_clears_a_leftover_force_members_setting(tmp_path: Path, monke
         ((name,),) = rows(left, "SELECT @@group_replication_group_name")
         group.bootstrap(left.address, admin, recovery, name)
         assert rows(left, forced) == [("",)]
-
-
-def join_and_die(left: Server, joiner: Server) -> None:
-    """Kill a joining server after group communication has added it, but before it is in a membership view.
-
-    That state lasts only milliseconds. To hit it, the joiner is paused and resumed for a few milliseconds at a time.
-    """
-    rows(left, "CREATE DATABASE lasting")
-    rows(left, "CREATE TABLE lasting.t (id INT AUTO_INCREMENT PRIMARY KEY)")
-    last_write, stop = [time.monotonic()], threading.Event()
-
-    def write() -> None:
-        connection = left.connect(read_timeout=300)
-        try:
-            while not stop.is_set():
-                query(connection, "INSERT INTO lasting.t VALUES ()")
-                last_write[0] = time.monotonic()
-                time.sleep(0.01)
-        except SqlError:
-            pass  # the group is stopped during a write
-        finally:
-            close(connection)
-
-    def join() -> None:
-        connection = joiner.connect(read_timeout=300)
-        with pytest.raises(SqlError):
-            query(connection, "START GROUP_REPLICATION")
-        close(connection)
-
-    threads = [threading.Thread(target=each, daemon=True) for each in (write, join)]
-    for thread in threads:
-        thread.start()
-    assert joiner.process is not None
-    limit = time.monotonic() + 60
-    while time.monotonic() < last_write[0] + 2:
-        assert time.monotonic() < limit, "writes never stalled on the joining server"
-        os.kill(joiner.process.pid, signal.SIGSTOP)
-        time.sleep(0.1 if time.monotonic() < last_write[0] + 0.5 else 0.5)
-        os.kill(joiner.process.pid, signal.SIGCONT)
-        time.sleep(0.006)
-    joiner.kill()
-    stop.set()
-    for thread in threads[1:]:
-        thread.join(60)
 
 
 # The driver does not close the socket of a lost connection, which causes a warning during garbage collection.

@@ -32,6 +32,8 @@ INCIDENTS = "tiphys-incidents"
 REBUILDS = "tiphys-rebuilds"
 SET_RESOURCES = "tiphys-resources"
 ACCOUNTS_BY_MODULE = {
+    "cluster/repair/actions.py": ["tiphys-repairs", REAP],
+    "cluster/repair/survey.py": ["tiphys-repairs", REAP],
     "cluster/operator/resources.py": [SET_RESOURCES, REAP],
     "cluster/changes/revisions.py": [SET_RESOURCES, REAP],
     "runbooks/set_resources/rollback.py": [SET_RESOURCES, REAP],

@@ -15,5 +15,8 @@ subjects:
     name: tiphys-clones
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount
+    name: tiphys-repairs
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
     name: tiphys-runbooks
     namespace: '@NAMESPACE@'

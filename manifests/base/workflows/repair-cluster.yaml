@@ -1,0 +1,748 @@
+# Rendered by `tiphys render` from workflows/repair_cluster.py; change that file, not this one.
+apiVersion: argoproj.io/v1alpha1
+kind: WorkflowTemplate
+metadata:
+  name: repair-cluster
+  annotations:
+    tiphys.dev/about: |
+      Restarts the group from the member that has the most transactions, or forces a quorum, and rejoins the other members. It
+      also registers members that the cluster metadata lacks, and releases pods that are stuck in Terminating. The run
+      succeeds when a write through the Router does. It is a dry run unless `dry-run` is false.
+
+      It refuses if an absent member could still be running (`fenced`) or could have more transactions (`accept`), and if the
+      members' histories conflict (`from`). A production cluster needs an approval.
+    workflows.argoproj.io/description: Brings back a cluster that is down or has lost its quorum.
+    workflows.argoproj.io/title: Repair cluster
+  labels:
+    app.kubernetes.io/part-of: tiphys
+spec:
+  activeDeadlineSeconds: 315360000
+  arguments:
+    parameters:
+      - name: cluster
+        description: Name of the InnoDBCluster.
+      - name: accept
+        description: 'Loss to accept. unreachable: go on although transactions may exist that no responding member has.'
+        value: ''
+      - name: from
+        description: Member whose data is kept if the members' histories conflict, as a pod name or an ordinal.
+        value: ''
+      - name: fenced
+        description: Members that do not respond and that you have stopped, or isolated from clients and all other members, separated by commas. If one of them is still in a group, the cluster gets two primaries.
+        value: ''
+      - name: dry-run
+        description: Show the plan without changing anything. Fails if the real run would be refused. Set false to repair.
+        enum:
+          - "true"
+          - "false"
+        value: "true"
+      - name: timeout-seconds
+        description: Timeout in seconds for the repair. A statement that is running at that time is allowed to finish.
+        value: "900"
+  artifactGC:
+    strategy: Never
+  entrypoint: repair
+  metrics:
+    prometheus:
+      - name: tiphys_runs_total
+        counter:
+          value: "1"
+        help: Runs that came to an end.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: repair-cluster
+          - key: phase
+            value: '{{status}}'
+      - name: tiphys_run_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the last run with this phase, as a Unix timestamp.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: repair-cluster
+          - key: phase
+            value: '{{status}}'
+  onExit: afterwards
+  podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+  securityContext:
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  serviceAccountName: tiphys-repairs
+  synchronization:
+    mutexes:
+      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+  templates:
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: reading
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: repair-preflight
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--accept={{inputs.parameters.accept}}"
+          - "--from={{inputs.parameters.from}}"
+          - "--fenced={{inputs.parameters.fenced}}"
+          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - repair-preflight
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: S3_BUCKET
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: bucket
+                optional: true
+          - name: S3_ENDPOINT
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: endpoint
+                optional: true
+          - name: S3_REGION
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: region
+                optional: true
+          - name: AWS_ACCESS_KEY_ID
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: accessKey
+                optional: true
+          - name: AWS_SECRET_ACCESS_KEY
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: secretKey
+                optional: true
+          - name: AWS_SESSION_TOKEN
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: sessionToken
+                optional: true
+          - name: S3_PROFILE
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: profile
+                optional: true
+          - name: S3_CREDENTIALS
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: credentials
+                optional: true
+          - name: S3_CA_BUNDLE
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: caBundle
+                optional: true
+          - name: S3_PATH_STYLE
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-path-style
+                optional: true
+          - name: S3_SERVER_SIDE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-server-side-encryption
+                optional: true
+          - name: S3_KMS_KEY_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-kms-key-id
+                optional: true
+          - name: S3_STORAGE_CLASS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-storage-class
+                optional: true
+          - name: S3_CHECKSUM
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-checksum
+                optional: true
+          - name: S3_TIMEOUT_SECONDS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-timeout-seconds
+                optional: true
+          - name: S3_PREFIX
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-prefix
+                optional: true
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "2Gi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: accept
+          - name: from
+          - name: fenced
+          - name: dry-run
+      outputs:
+        parameters:
+          - name: go
+            description: Whether the repair continues. False for a dry run.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/go
+          - name: needs-approval
+            description: Whether the repair requires approval because this is a production cluster.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/needs-approval
+          - name: kept-gtids
+            description: GTID set of the transactions that the plan keeps.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/kept-gtids
+          - name: plan
+            description: Each member's state, the actions and the possible losses, or a refusal.
+            globalName: plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/plan
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "10m"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: reading
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: repair-cluster
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--accept={{inputs.parameters.accept}}"
+          - "--from={{inputs.parameters.from}}"
+          - "--fenced={{inputs.parameters.fenced}}"
+          - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
+          - "--kept-gtids={{inputs.parameters.kept-gtids}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - repair-cluster
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: S3_BUCKET
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: bucket
+                optional: true
+          - name: S3_ENDPOINT
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: endpoint
+                optional: true
+          - name: S3_REGION
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: region
+                optional: true
+          - name: AWS_ACCESS_KEY_ID
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: accessKey
+                optional: true
+          - name: AWS_SECRET_ACCESS_KEY
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: secretKey
+                optional: true
+          - name: AWS_SESSION_TOKEN
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: sessionToken
+                optional: true
+          - name: S3_PROFILE
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: profile
+                optional: true
+          - name: S3_CREDENTIALS
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: credentials
+                optional: true
+          - name: S3_CA_BUNDLE
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: caBundle
+                optional: true
+          - name: S3_PATH_STYLE
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-path-style
+                optional: true
+          - name: S3_SERVER_SIDE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-server-side-encryption
+                optional: true
+          - name: S3_KMS_KEY_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-kms-key-id
+                optional: true
+          - name: S3_STORAGE_CLASS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-storage-class
+                optional: true
+          - name: S3_CHECKSUM
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-checksum
+                optional: true
+          - name: S3_TIMEOUT_SECONDS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-timeout-seconds
+                optional: true
+          - name: S3_PREFIX
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-prefix
+                optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "2Gi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: accept
+          - name: from
+          - name: fenced
+          - name: timeout-seconds
+          - name: kept-gtids
+          - name: can-ask
+            value: "false"
+      outputs:
+        parameters:
+          - name: new-primary
+            description: Pod of the primary after the repair.
+            globalName: new-primary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/new-primary
+          - name: summary
+            description: The actions taken, and the commands for members that are still out.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-undo
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - drill-undo
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: keep-ledger
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "5m"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--approve={{inputs.parameters.approve}}"
+        command:
+          - step
+          - drill-approval
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      timeout: "1m"
+    - name: approval-form
+      inputs:
+        parameters:
+          - name: approve
+            default: "NO"
+            description: Repair the cluster, as the output `plan` describes?
+            enum:
+              - "YES"
+              - "NO"
+      outputs:
+        parameters:
+          - name: approve
+            valueFrom:
+              default: "NO"
+              supplied: {}
+      suspend:
+        duration: "2h"
+    - name: approval
+      outputs:
+        parameters:
+          - name: approved-at
+            description: Time of the approval, if the run needed one.
+            globalName: approved-at
+            valueFrom:
+              parameter: '{{steps.form.finishedAt}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: form
+            template: approval-form
+          - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+        - - name: answer
+            arguments:
+              parameters:
+                - name: approve
+                  value: '{{steps.form.outputs.parameters.approve}}'
+            template: drill-approval
+    - name: afterwards
+      steps:
+        - - name: drill-undo
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: keep-ledger
+                  value: "true"
+            continueOn:
+              error: true
+              failed: true
+            template: drill-undo
+            when: '{{workflow.status}} != Succeeded'
+        - - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+            when: '{{workflow.status}} != Succeeded'
+    - name: repair
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: repair-preflight
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: from
+                  value: '{{workflow.parameters.from}}'
+                - name: fenced
+                  value: '{{workflow.parameters.fenced}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+            template: repair-preflight
+        - - name: approval
+            template: approval
+            when: '{{steps.repair-preflight.outputs.parameters.needs-approval}} == true'
+        - - name: repair-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: from
+                  value: '{{workflow.parameters.from}}'
+                - name: fenced
+                  value: '{{workflow.parameters.fenced}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+                - name: kept-gtids
+                  value: '{{steps.repair-preflight.outputs.parameters.kept-gtids}}'
+            template: repair-cluster
+            when: '{{steps.repair-preflight.outputs.parameters.go}} == true'
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: tiphys-notify
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - notify
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_WORKFLOW_STATUS
+            value: '{{workflow.status}}'
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      serviceAccountName: tiphys-notify
+      timeout: "120s"
+  volumes:
+    - name: tiphys-scratch
+      emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: 'Repair cluster: {{workflow.parameters.cluster}}'
