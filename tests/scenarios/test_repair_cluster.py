@@ -188,6 +188,7 @@ def test_random_outage_has_one_primary_and_no_unannounced_loss(outages: Outages,
 
         for pod in isolated:
             # `fenced` promises that the server restarts before it reaches anything again.
+            files[pod].damage()
             with suppress(OSError, AssertionError):
                 os.kill(files[pod].pid(), signal.SIGKILL)
             outages.reconnect(pod)
@@ -197,7 +198,7 @@ def test_random_outage_has_one_primary_and_no_unannounced_loss(outages: Outages,
             if is_out and (pod == pods[0] or pod not in damaged + isolated):
                 accept = "unreachable,divergence,errant-transactions,newer-data"
                 platform.succeeds("rebuild-member", cluster=NAME, member=pod, accept=accept)
-            elif pod in damaged:
+            elif pod in damaged + isolated:
                 files[pod].undo_damage()
         outages.wait_until_responding(*pods)
         repair(outages)
