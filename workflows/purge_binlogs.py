@@ -20,7 +20,7 @@ def build() -> WorkflowTemplate:
     with runbook(
         "purge-binlogs",
         title="Purge binlogs",
-        summary="Frees disk space by purging binary logs that are no longer needed.",
+        summary="Frees disk space by purging old binary logs.",
         description=DESCRIPTION,
         parameters=workflow_parameters([purge_binlogs]),
     ) as template:

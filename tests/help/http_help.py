@@ -15,10 +15,15 @@ class Quiet(BaseHTTPRequestHandler):
         """Suppress the access log."""
 
 
+class _Server(ThreadingHTTPServer):
+    # With the default of 5, a burst of connections makes some clients wait a second.
+    request_queue_size = 128
+
+
 @contextmanager
 def serving(handler: type[BaseHTTPRequestHandler]) -> Iterator[int]:
     """Run an HTTP server on 127.0.0.1 for the duration of the block, and yield its port."""
-    with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+    with _Server(("127.0.0.1", 0), handler) as server:
         thread = threading.Thread(target=server.serve_forever, args=(0.05,))
         thread.start()
         try:

@@ -67,7 +67,8 @@ def deliveries(folder, routes, until):
         with alertmanager_with(folder, {"route": route, "receivers": receivers}) as post:
             post([{"labels": {"alertname": name, **labels}} for name, labels in ALERTS.items()])
             eventually(is_complete, "every alert to reach its receivers")
-        return set(pairs()), server.at("/tiphys")
+            # Read the results now, because stopping Alertmanager can cut off a request.
+            return set(pairs()), server.at("/tiphys")
 
 
 @pytest.mark.parametrize("name", ROUTES)

@@ -73,7 +73,6 @@ def test_rebuild_that_keeps_the_quorum_is_allowed(servers: str) -> None:
         ("PRO", "db-1 is RECOVERING"),
         ("PSSUS", "db-3 is UNREACHABLE"),
         ("PsS", "db-1 does not respond"),
-        ("PDD", "db-1, db-2 do not respond and are a majority"),
     ],
 )
 def test_primary_and_quorum_refusals_cannot_be_accepted(servers: str, reason: str) -> None:
@@ -157,3 +156,9 @@ def test_statefulset_creates_no_pod_while_its_claim_is_being_deleted() -> None:
     """Kubernetes 1.36.3 reported "pvc datadir-mycluster-0 is being deleted" until the claim was gone."""
     found = statefulset.plan(stateful(2), [], CLAIMS, {"data-db-1"})
     assert names(found) == (["db-0"], []) and found.blocked == [("db-1", "data-db-1")]
+
+
+def test_unreachable_majority_needs_its_own_acceptance() -> None:
+    (refusal,) = refusals(facts("PDD"), set(ACCEPTABLE) - {"newer-data"})
+    assert "db-1, db-2 do not respond and are a majority" in refusal
+    assert refusals(facts("PDD"), ACCEPTABLE) == []

@@ -204,5 +204,4 @@ def test_webhook_parameters_are_the_released_ones() -> None:
     lines = (ROOT / "tests/data/released-webhook-parameters.txt").read_text().splitlines()
     expected: dict[str, Any] = {name: parameters for name, *parameters in map(str.split, lines)}
     expected["restore"].append("dry-run")
-    expected["compare-members"] = ["cluster"]
     assert {each.name: [parameter.name for parameter in each.parameters] for each in triggerable()} == expected

@@ -60,14 +60,6 @@ spec:
       maxPayloadSize: 65536
       method: POST
       port: "12000"
-    compare-members:
-      authSecret:
-        name: tiphys-webhook
-        key: token
-      endpoint: /compare-members
-      maxPayloadSize: 65536
-      method: POST
-      port: "12000"
     deploy-cluster:
       authSecret:
         name: tiphys-webhook

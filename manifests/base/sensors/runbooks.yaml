@@ -48,22 +48,6 @@ spec:
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "check-cluster-" .. tostring(keys[1]) or ""
           return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["fail-on"]="choice", ["print-json"]="boolean"})
-    - name: compare-members
-      eventName: compare-members
-      eventSourceName: runbooks
-      filters:
-        script: |
-          local rules = {
-            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="at most 28 characters (lowercase letters, digits and '-'), for example orders-db"},
-          }
-          local passed
-          passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
-          return passed
-      transform:
-        script: |
-          local keys = event.header["Idempotency-Key"]
-          event.run = keys and "compare-members-" .. tostring(keys[1]) or ""
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]=""})
     - name: deploy-cluster
       eventName: deploy-cluster
       eventSourceName: runbooks
@@ -880,73 +864,6 @@ spec:
                     - name: print-json
                 workflowTemplateRef:
                   name: check-cluster
-    - atLeastOnce: true
-      dlqTrigger:
-        atLeastOnce: true
-        retryStrategy:
-          duration: "1s"
-          factor: 2
-          steps: 10
-        template:
-          name: undelivered-compare-members
-          conditions: compare-members
-          k8s:
-            operation: create
-            parameters:
-              - dest: data.workflow
-                src:
-                  dataKey: run
-                  dependencyName: compare-members
-              - dest: data.parameters
-                src:
-                  dataKey: body
-                  dependencyName: compare-members
-            source:
-              resource:
-                apiVersion: v1
-                kind: ConfigMap
-                metadata:
-                  generateName: undelivered-
-                  labels:
-                    tiphys.dev/undelivered: webhook
-                data:
-                  defaults: '{}'
-                  template: compare-members
-      rateLimit:
-        requestsPerUnit: 5
-        unit: Second
-      retryStrategy:
-        duration: "500ms"
-        factor: 2
-        steps: 3
-      template:
-        name: compare-members
-        conditions: compare-members
-        k8s:
-          operation: create
-          parameters:
-            - dest: spec.arguments.parameters.0.value
-              src:
-                dataKey: body.cluster
-                dependencyName: compare-members
-            - dest: metadata.name
-              src:
-                dataKey: run
-                dependencyName: compare-members
-          source:
-            resource:
-              apiVersion: argoproj.io/v1alpha1
-              kind: Workflow
-              metadata:
-                generateName: compare-members-
-                labels:
-                  tiphys.dev/trigger: webhook
-              spec:
-                arguments:
-                  parameters:
-                    - name: cluster
-                workflowTemplateRef:
-                  name: compare-members
     - atLeastOnce: true
       dlqTrigger:
         atLeastOnce: true

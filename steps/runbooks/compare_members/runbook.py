@@ -7,7 +7,6 @@ RUNBOOK = Declaration(
     lock=BACKUP,
     dry_run="Lists the members and the tables that would be read.",
     account="tiphys-comparisons",
-    webhook=("cluster",),
 )
 
 STEPS = {

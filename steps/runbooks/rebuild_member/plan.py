@@ -19,8 +19,9 @@ NAME = "rebuild-member"
 """Name of the step, which is also stored as `fault` in the cluster lock."""
 
 ERRANT, DIVERGENCE, UNREACHABLE = "errant-transactions", "divergence", "unreachable"
-ACCEPTABLE = (ERRANT, DIVERGENCE, UNREACHABLE)
-"""Valid values of the `accept` parameter. Each one permits losing data that may exist only on the rebuilt member."""
+NEWER_DATA = "newer-data"
+ACCEPTABLE = (ERRANT, DIVERGENCE, UNREACHABLE, NEWER_DATA)
+"""Valid values of the `accept` parameter. Each one permits losing data that the group lacks."""
 
 SHOWN_CHARACTERS = 300
 """Maximum length of a GTID set in a message."""
@@ -99,7 +100,7 @@ def refusals(facts: Facts, accepted: Collection[str], planned: GtidSet | None = 
     """
     if reason := _role_refusal(facts):
         return [*facts.obstacles, reason]
-    reasons = [*facts.obstacles, *_quorum_refusals(facts), *_donor_refusals(facts)]
+    reasons = [*facts.obstacles, *_quorum_refusals(facts, accepted), *_donor_refusals(facts)]
     reasons += [f"{loss}: {_remedy(name, facts)}" for name, loss in losses(facts).items() if name not in accepted]
     if ERRANT in accepted and planned is not None and (later := facts.own_errant - planned):
         reasons.append(
@@ -181,7 +182,7 @@ def _role_refusal(facts: Facts) -> str:
     return ""
 
 
-def _quorum_refusals(facts: Facts) -> list[str]:
+def _quorum_refusals(facts: Facts, accepted: Collection[str] = ()) -> list[str]:
     topology, pod, remaining = facts.topology, facts.pod, facts.remaining
     majority = topology.expected // 2 + 1
     unstable = [member for member in topology.members if member.pod != pod and member.pod not in remaining]
@@ -198,10 +199,10 @@ def _quorum_refusals(facts: Facts) -> list[str]:
         ]
     # Rebuilding a server that is outside the group does not affect the quorum.
     # Still refuse if most servers are unreachable, because they may have newer data than the reachable ones.
-    if len(topology.unreachable) >= majority:
+    if len(topology.unreachable) >= majority and NEWER_DATA not in accepted:
         return [
             f"{', '.join(sorted(topology.unreachable))} do not respond and are a majority of the servers, so they may "
-            "hold newer data than the group: start one of them first"
+            f"hold newer data than the group: start one of them first, or add {NEWER_DATA} to accept to give it up"
         ]
     return []
 

@@ -58,7 +58,8 @@ accept_option = option(
     default=None,
     help="Losses to accept, separated by commas. errant-transactions: discard the member's transactions that the "
     "group lacks. divergence: discard transactions that have the same GTID as on the primary but different content. "
-    "unreachable: delete the data of a member that does not respond, without checking it.",
+    "unreachable: delete the data of a member that does not respond, without checking it. "
+    "newer-data: go on although most servers do not respond and may be ahead of the group, as after repair-cluster.",
 )
 
 

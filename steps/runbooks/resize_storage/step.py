@@ -133,6 +133,8 @@ def _change(kube: Kube, plan: Plan, held: HeldLock) -> None:
         if plan.postponed:
             return
         if plan.template:
+            # A pod that the StatefulSet adopts during its deletion would be deleted with it.
+            _wait_for_adoption(kube, cluster.name)
             stateful_set.replace(kube, cluster, size)
         stateful_set.update_spec(kube, cluster, size)
     except Refused as error:

@@ -19,8 +19,6 @@ data:
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "fail-on", "default": "critical", "enum": ["critical", "warning", "never"], "kind": "enum"}
     {"name": "print-json", "default": "false", "enum": ["true", "false"], "kind": "boolean"}
-  compare-members: |
-    {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
   deploy-cluster: |
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "servers", "default": "3", "kind": "integer", "minimum": 1, "maximum": 9}

@@ -10,7 +10,7 @@ metadata:
       everything unless `accept` names that reader.
 
       The run does not queue behind backups. `dry-run` shows how much each member would free, and why the rest is kept.
-    workflows.argoproj.io/description: Frees disk space by purging binary logs that are no longer needed.
+    workflows.argoproj.io/description: Frees disk space by purging old binary logs.
     workflows.argoproj.io/title: Purge binlogs
   labels:
     app.kubernetes.io/part-of: tiphys

@@ -25,7 +25,7 @@ spec:
       - name: member
         description: Pod of the member to rebuild, or its ordinal, such as 2.
       - name: accept
-        description: 'Losses to accept, separated by commas. errant-transactions: discard the member''s transactions that the group lacks. divergence: discard transactions that have the same GTID as on the primary but different content. unreachable: delete the data of a member that does not respond, without checking it.'
+        description: 'Losses to accept, separated by commas. errant-transactions: discard the member''s transactions that the group lacks. divergence: discard transactions that have the same GTID as on the primary but different content. unreachable: delete the data of a member that does not respond, without checking it. newer-data: go on although most servers do not respond and may be ahead of the group, as after repair-cluster.'
         value: ''
       - name: dry-run
         description: Show the plan without changing anything. Fails if the real run would be refused.

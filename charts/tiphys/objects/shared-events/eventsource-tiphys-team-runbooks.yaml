@@ -62,14 +62,6 @@ spec:
       maxPayloadSize: 65536
       method: POST
       port: "12000"
-    compare-members:
-      authSecret:
-        name: '@WEBHOOK_SECRET@'
-        key: token
-      endpoint: /compare-members
-      maxPayloadSize: 65536
-      method: POST
-      port: "12000"
     deploy-cluster:
       authSecret:
         name: '@WEBHOOK_SECRET@'

@@ -35,16 +35,6 @@ spec:
       serverKeySecret:
         name: tiphys-webhook-tls
         key: tls.key
-    compare-members:
-      endpoint: /compare-members
-      method: POST
-      port: "12000"
-      serverCertSecret:
-        name: tiphys-webhook-tls
-        key: tls.crt
-      serverKeySecret:
-        name: tiphys-webhook-tls
-        key: tls.key
     deploy-cluster:
       endpoint: /deploy-cluster
       method: POST
