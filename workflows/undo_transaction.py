@@ -12,11 +12,12 @@ from workflows.pack import call, container, runbook, workflow_parameters
 from workflows.sizes import MOVING
 
 DESCRIPTION = """\
-Reverses the row changes of the transactions in `gtid` while clients keep writing. It needs the binlog archive, but no
+Reverses the row changes of the transactions in `gtid` while clients keep writing. It needs the binary log, but no
 backup. It is a dry run unless `dry-run` is false. The report shows the rows per table, sample values and conflicts.
 
-A row that has changed again since is a conflict, and is never overwritten. The run refuses DDL, incomplete row images,
-tables that were altered since, and cascades that were not logged; use `recover-table` for those. A production cluster
+A row that has changed again since is a conflict, and is never overwritten. With `level=column`, later changes to other
+columns are kept instead. The run refuses DDL, incomplete row images, cascades that were not logged, and tables that
+were altered since, except for new columns, indexes and partitions. Use `recover-table` for those. A production cluster
 needs an approval.
 """
 

@@ -36,13 +36,15 @@ def run_undo(source, gtids, *, apply=True, workflow=None, **options):
     """Run an undo and return its result.
 
     The result gets an extra attribute, `listed`, which maps the (table, key) of each conflicting row to the reason.
+    The attribute `lines` has the lines of the conflict report.
     """
     created = source.resource["metadata"]["creationTimestamp"]
     cluster = live_cluster(source.name, created, source.addresses, source.bucket)
     with tempfile.TemporaryDirectory() as folder:
         result = undo(cluster, Request(gtids, workflow or uuid.uuid4().hex, apply, **options), Path(folder))
         with (Path(folder) / CONFLICTS_FILE).open(newline="") as file:
-            result.listed = {(table, key): reason for table, key, reason in list(csv.reader(file))[1:]}
+            result.lines = list(csv.DictReader(file))
+        result.listed = {(line["table"], line["key"]): line["conflict"] for line in result.lines}
     return result
 
 

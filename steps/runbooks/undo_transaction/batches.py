@@ -17,6 +17,7 @@ from steps.core.errors import StepError, Temporary
 from steps.runbooks.undo_transaction.checks import Checks, Related
 from steps.runbooks.undo_transaction.definitions import read_fingerprint
 from steps.runbooks.undo_transaction.images import DELETE, INSERT, UPDATE, EventWriter, bitmap
+from steps.runbooks.undo_transaction.partial_rows import PartialRows
 from steps.runbooks.undo_transaction.server import IDLE_SECONDS, Server, is_permanent
 from steps.runbooks.undo_transaction.staging import Staging
 from steps.runbooks.undo_transaction.store import CHUNK_BYTES, COLUMNS, Change, Store, open_database
@@ -37,8 +38,11 @@ _REJECTED = frozenset({1032, 1062, 1216, 1217, 1451, 1452, 1586, 1761, 1762})
 _NO_SUCH_TABLE = frozenset({1049, 1146})
 _WAITING = "SELECT 1 FROM performance_schema.data_lock_waits WHERE requesting_thread_id = PS_THREAD_ID({}) LIMIT 1"
 
-_Step = tuple[int, int, bool, bytes]
-"""One row operation, as the tuple (table number, event type, whether to check foreign keys, row images)."""
+_Step = tuple[int, int, bool, bytes, bytes]
+"""One row operation: table number, event type, whether to check foreign keys, column bitmaps and row images.
+
+The bitmaps are empty if the images are exactly as they were logged.
+"""
 
 
 class Stopped(StepError):
@@ -72,6 +76,8 @@ class Applier:
         self._server, self._watcher, self._writer, self._store = server, watcher, writer, store
         self._stagings, self._related, self._wanted = stagings, related, wanted
         self._batches = 0
+        self._partial = {table.number: PartialRows(table) for table in store.tables if table.altered or table.rules}
+        self._drifted: set[int] = set()
 
     def run(self, most_rows: int, rows_per_second: int, committed: Callable[[Sequence[Change]], None]) -> None:
         """Apply all changes that have no conflict, and call `committed` after each batch.
@@ -190,6 +196,7 @@ class Applier:
                 checks.examine(self._stagings[number], [change for change in batch if change.table == number])
             self._server.run("ROLLBACK TO staging")  # Discard the staged rows. The locks on the live rows are kept.
             checks.resolve()
+            self._drifted = checks.drifted
             return dict(db.execute("SELECT change, reason FROM conflicts"))
 
     @contextmanager
@@ -218,27 +225,39 @@ class Applier:
             thread.join()
 
     def _statements(self, batch: list[Change]) -> Iterator[bytes]:
-        for (number, kind, checked), steps in groupby(self._steps(batch), lambda step: step[:3]):
-            table = self._store.tables[number]
-            size = len(table.layout.types)
-            columns = bitmap(range(size), size) * (2 if kind == UPDATE else 1)
-            rows = (step[3] for step in steps)
-            yield from self._writer.statements(table.map_body, kind, size, columns, rows, checked=checked)
+        for (number, kind, checked, columns), steps in groupby(self._steps(batch), lambda step: step[:4]):
+            if columns:
+                map_body, size = self._partial[number].map_body, self._partial[number].size
+            else:
+                table = self._store.tables[number]
+                map_body, size = table.map_body, len(table.layout.types)
+                columns = bitmap(range(size), size) * (2 if kind == UPDATE else 1)
+            rows = (step[4] for step in steps)
+            yield from self._writer.statements(map_body, kind, size, columns, rows, checked=checked)
+
+    def _step(
+        self, number: int, new: bytes | None, old: bytes | None, checked: bool, written: set[int] | None = None
+    ) -> _Step:
+        """Return the operation that replaces the row `new` with `old`. If `written` is given, it sets only those."""
+        kind = UPDATE if old and new else INSERT if old else DELETE
+        if written is None and not self._store.tables[number].altered:
+            return number, kind, checked, b"", (new or b"") + (old or b"")
+        return number, kind, checked, *self._partial[number].encode(new, old, written)
 
     def _steps(self, batch: list[Change]) -> Iterator[_Step]:
         for cycle, group in groupby(batch, lambda change: change.cycle):
             if not cycle:
-                for _, table, old, new, _, _, _ in group:
-                    kind = UPDATE if old and new else INSERT if old else DELETE
-                    yield table, kind, True, (new or b"") + (old or b"")
+                for change in group:
+                    written = self._store.tables[change.table].restored(change, guarded_only=change.id in self._drifted)
+                    yield self._step(change.table, change.new, change.old, True, written)
                 continue
             # Changes in a dependency cycle have no valid order, so their rows are replaced without foreign key checks.
             members = list(group)
             new_rows = [(change.table, change.new) for change in members if change.new]
             old_rows = [(change.table, change.old) for change in members if change.old]
             yield from self._rewrite_checked(new_rows)
-            yield from ((table, DELETE, False, image) for table, image in new_rows)
-            yield from ((table, INSERT, False, image) for table, image in old_rows)
+            yield from (self._step(table, image, None, False) for table, image in new_rows)
+            yield from (self._step(table, None, image, False) for table, image in old_rows)
             yield from self._rewrite_checked(old_rows)
 
     def _rewrite_checked(self, rows: list[tuple[int, bytes]]) -> Iterator[_Step]:
@@ -249,8 +268,8 @@ class Applier:
         """
         for table, image in rows:
             if self._store.tables[table].definition.parents:
-                yield table, DELETE, False, image
-                yield table, INSERT, True, image
+                yield self._step(table, image, None, False)
+                yield self._step(table, None, image, True)
 
 
 def logged_bytes(image_bytes: int, rows: int, in_cycle: bool) -> int:

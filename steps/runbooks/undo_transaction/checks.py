@@ -84,10 +84,14 @@ class Checks:
     Args:
         locking: Lock the live rows without waiting. Unique keys are not checked in this mode, because the server
             rejects duplicates itself.
+
+    Attributes:
+        drifted: IDs of the locked changes whose live row differs from the plan, but not in a column to restore.
     """
 
     def __init__(self, server: Server, db: sqlite3.Connection, related: Related, *, locking: bool = False) -> None:
         self._server, self._db, self._related, self._locking = server, db, related, locking
+        self.drifted: set[int] = set()
         db.executescript(_FACTS)
 
     def examine(self, staging: Staging, changes: Sequence[Change]) -> None:
@@ -101,7 +105,7 @@ class Checks:
             return
         staging.load(changes)
         if has_new:
-            self._compare_rows(staging)
+            self._compare_rows(staging, changes)
         for index in table.indexes if has_old and not self._locking else ():
             if index.unique:
                 self._check_unique(staging, index)
@@ -141,14 +145,26 @@ class Checks:
             texts = [str(constant) for constant in constants]
             self._db.executemany(f"INSERT OR IGNORE INTO {facts} VALUES ({marks})", ([*row, *texts] for row in rows))
 
-    def _compare_rows(self, staging: Staging) -> None:
+    def _compare_rows(self, staging: Staging, changes: Sequence[Change]) -> None:
         table = staging.table.definition
         assert table.key
         same = _identical([column for column in table.columns if not column.virtual], "n", "l")
+        if staging.table.rules:
+            # For a row that differs, select one character per column, which is "x" if that column differs.
+            each = ("'='" if one.virtual else f"IF({_identical([one], 'n', 'l')}, '=', 'x')" for one in table.columns)
+            same = f"IF({same}, '1', CONCAT({', '.join(each)}))"
         rows = self._server.fields(
             [f"-n.{ID}", table.identity("l"), same],
             f"{staging.sql} n LEFT JOIN {staging.live_join('n', 'l')} WHERE n.{ID} < 0{self._lock('UPDATE', 'l')}",
         )
+        by_id = {change.id: change for change in changes} if staging.table.rules else {}
+        for row in rows if by_id else ():
+            if row[1] and row[2] != "1":
+                guarded = staging.table.restored(by_id[int(row[0])], guarded_only=True)
+                if guarded is not None and all(row[2][at] == "=" for at in guarded):
+                    row[2] = "1"
+                    if self._locking:
+                        self.drifted.add(int(row[0]))
         self._record("live (change, row, tbl)", [row[:2] for row in rows if row[2] == "1"], table.name)
         reasons = [(row[0], "changed again" if row[1] else "deleted since") for row in rows if row[2] != "1"]
         self._record("conflicts", reasons)
@@ -180,6 +196,10 @@ class Checks:
         needs, changed = _differing(staging, columns, ">"), key.parent in self._related.changed
         fields = [f"s.{ID}", _value(columns), found]
         self._record("needs", self._server.fields(fields, needs if changed else f"{needs} AND NOT {found}"), key)
+        # A row that has no parent cannot be updated either, if the update changes its entry in the key's index.
+        if (entry := staging.table.definition.checked_with(key)) != columns:
+            moved = f"{_differing(staging, columns, '>', compared=entry)} AND {_identical(columns, 's', 't')}"
+            self._record("needs", self._server.fields(fields, f"{moved} AND NOT {found}"), key)
         if changed:
             self._record("leaves", self._server.fields([f"-s.{ID}"], _differing(staging, columns, "<")), key)
 
@@ -237,13 +257,16 @@ def _value(columns: Sequence[Column]) -> str:
     return digest([column.weight("s") for column in columns])
 
 
-def _differing(staging: Staging, columns: Sequence[Column], side: str, join: str = "") -> str:
+def _differing(
+    staging: Staging, columns: Sequence[Column], side: str, join: str = "", compared: Sequence[Column] = ()
+) -> str:
     """Return FROM and WHERE clauses that select the staged row images in which `columns` changed and are not NULL.
 
     Pass ">" as `side` to select old images, or "<" to select new images. The selected images have the alias `s`.
+    If `compared` is given, those columns must have changed instead.
     """
     present = " AND ".join(f"{column.of('s')} IS NOT NULL" for column in columns)
     return (
         f"{staging.sql} s LEFT JOIN {staging.sql} t ON t.{ID} = -s.{ID} {join}"
-        f" WHERE s.{ID} {side} 0 AND {present} AND NOT {_identical(columns, 's', 't')}"
+        f" WHERE s.{ID} {side} 0 AND {present} AND NOT {_identical(compared or columns, 's', 't')}"
     )

@@ -24,7 +24,14 @@ _AS_PARENT = "unique_constraint_catalog = 'def' AND unique_constraint_schema = %
 
 
 class Column(NamedTuple):
-    """A column. `kind` is the name of its data type, and `type` is the full type with its length."""
+    """A column.
+
+    Attributes:
+        kind: The name of its data type.
+        type: The full type with its length.
+        extra: The attributes in the EXTRA column of `information_schema.columns`.
+        expression: The expression of a generated column.
+    """
 
     name: str
     kind: str
@@ -33,6 +40,16 @@ class Column(NamedTuple):
     pads: bool
     virtual: bool
     nullable: bool
+    extra: str = ""
+    expression: str = ""
+    default: str | None = None
+
+    @property
+    def can_be_omitted(self) -> bool:
+        """Whether the server gives the column a valid default if a row event inserts a row without it."""
+        if "DEFAULT_GENERATED" in self.extra:
+            return (self.default or "").startswith("CURRENT_TIMESTAMP")
+        return self.nullable or not (self.kind in ("json", "vector") or _SPATIAL.fullmatch(self.kind))
 
     @property
     def is_integer(self) -> bool:
@@ -62,12 +79,12 @@ class Column(NamedTuple):
             return f"CAST({value} + 0 AS BINARY)"
         return value if length else self.exact(alias)
 
-    def shown(self, alias: str) -> str:
-        """Return an SQL expression that converts the column's value to truncated text for the report."""
+    def shown(self, alias: str, length: int = SHOWN_CHARACTERS) -> str:
+        """Return an SQL expression that converts the column's value to text of at most `length` characters."""
         value = self.of(alias)
         if _BINARY.fullmatch(self.kind) or _SPATIAL.fullmatch(self.kind):
-            value = f"CONCAT('0x', HEX(LEFT({self.exact(alias) if self.kind == 'vector' else value}, 100)))"
-        return f"LEFT(CONVERT({value} USING utf8mb4), {SHOWN_CHARACTERS})"
+            value = f"CONCAT('0x', HEX(LEFT({self.exact(alias) if self.kind == 'vector' else value}, {length // 2})))"
+        return f"LEFT(CONVERT({value} USING utf8mb4), {length})"
 
 
 class Part(NamedTuple):
@@ -99,6 +116,11 @@ class Index(NamedTuple):
     @property
     def columns(self) -> list[Column]:
         return [part.column for part in self.parts if part.column]
+
+    def uses(self, column: Column) -> bool:
+        """Return whether a column is a key part, or appears in the expression of one."""
+        name = quoted(column.name.lower())
+        return any(part.column == column or name in part.expression.lower() for part in self.parts)
 
 
 class ForeignKey(NamedTuple):
@@ -143,6 +165,15 @@ class Definition:
     def positions(self, columns: Sequence[Column]) -> list[int]:
         return sorted({self.columns.index(column) for column in columns})
 
+    def checked_with(self, key: ForeignKey) -> list[Column]:
+        """Return the columns of which an update makes InnoDB look for the parent row of one of the foreign keys.
+
+        These are the columns in an entry of the foreign key's index, which include the primary key.
+        """
+        own = self.named(key.child_columns)
+        indexes = [index for index in self.indexes if index == self.key or index.columns[: len(own)] == own]
+        return list(dict.fromkeys([*own, *(column for index in indexes for column in index.columns)]))
+
     def identity(self, alias: str) -> str:
         """Return an expression that identifies a row by the bytes of its key."""
         return digest([column.exact(alias) for column in self.key.columns]) if self.key else "'-'"
@@ -154,15 +185,21 @@ def digest(expressions: Sequence[str]) -> str:
     return f"LEFT(SHA2(CONCAT({values}), 256), 32)"
 
 
+def read_triggers(server: Server, name: Name) -> list[str]:
+    where = "WHERE event_object_schema = %s AND event_object_table = %s"
+    return sorted(row[0] for row in server.run(f"SELECT trigger_name FROM information_schema.triggers {where}", name))
+
+
 def read_fingerprint(server: Server, name: Name) -> str:
-    """Return a string that changes when a table is altered, truncated, replaced or referenced by a new foreign key."""
+    """Return a string that changes when a table is altered, truncated or replaced, or gets a trigger or a child."""
     create = re.sub(r" AUTO_INCREMENT=\d+", "", str(server.run(f"SHOW CREATE TABLE {name.sql}")[0][1]))
     file = f"{name.schema}/{name.table}"
     spaces = server.run(
         "SELECT space FROM information_schema.innodb_tablespaces_brief WHERE name = %s OR name BETWEEN %s AND %s",
         [file, f"{file}#p#", f"{file}#p$"],
     )
-    return repr((create, sorted(spaces), sorted(server.run(_FOREIGN_KEYS + _AS_PARENT, name))))
+    children = sorted(server.run(_FOREIGN_KEYS + _AS_PARENT, name))
+    return repr((create, sorted(spaces), children, read_triggers(server, name)))
 
 
 def read_definition(server: Server, name: Name) -> Definition | None:
@@ -174,10 +211,20 @@ def read_definition(server: Server, name: Name) -> Definition | None:
     fingerprint = read_fingerprint(server, name)
     columns = {
         column: Column(
-            column, _text(kind), _text(full), collation, pad == "PAD SPACE", "VIRTUAL" in extra, null == "YES"
+            column,
+            _text(kind),
+            _text(full),
+            collation,
+            pad == "PAD SPACE",
+            "VIRTUAL" in extra,
+            null == "YES",
+            extra,
+            _unescaped(expression),
+            None if default is None else _text(default),
         )
-        for column, kind, full, collation, pad, extra, null in server.run(
-            "SELECT column_name, data_type, column_type, collation_name, pad_attribute, extra, is_nullable"
+        for column, kind, full, collation, pad, extra, null, expression, default in server.run(
+            "SELECT column_name, data_type, column_type, collation_name, pad_attribute, extra, is_nullable,"
+            " generation_expression, CAST(column_default AS BINARY)"
             f" FROM information_schema.columns LEFT JOIN information_schema.collations USING (collation_name) {where}"
             " ORDER BY ordinal_position",
             name,

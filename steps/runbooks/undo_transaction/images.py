@@ -91,6 +91,22 @@ def full_image(values: Image) -> bytes:
     return nulls + b"".join(values[position] or b"" for position in range(len(values)))
 
 
+def split_values(widths: Sequence[Width], image: bytes) -> Image:
+    """Return the column values of a full row image. This is the inverse of `full_image`."""
+    at = (len(widths) + 7) // 8
+    nulls = int.from_bytes(image[:at], "little")
+    values: Image = {}
+    for position, (size, prefix) in enumerate(widths):
+        if nulls >> position & 1:
+            values[position] = None
+            continue
+        if prefix:
+            size = prefix + int.from_bytes(image[at : at + prefix], "little")
+        values[position] = image[at : at + size]
+        at += size
+    return values
+
+
 def rows_of(event: Event, checksum_bytes: int) -> tuple[bytes, int, bool]:
     """Return a row event's body, the offset of its first row, and whether its images have every column."""
     body = event_body(event, checksum_bytes)

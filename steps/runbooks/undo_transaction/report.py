@@ -33,6 +33,8 @@ def write_reports(result: Result, namespace: str, folder: Path) -> tuple[Path, P
         "rows": result.rows,
         "conflicts": result.conflicts,
         "undo_gtids": str(result.undo_gtids),
+        "notes": result.remarks,
+        "conflicts_avoided_by_column_level": result.avoidable,
         "tables": [asdict(table) for table in result.tables],
     }
     planned = result.verdict == Verdict.PLANNED

@@ -37,6 +37,8 @@ class Request:
     Attributes:
         should_stop: Called after each batch. It returns a reason to stop, or an empty string.
         resumed: Whether an earlier pod of the workflow started the undo, and may have changed rows.
+        by_column: Whether to restore only the changed columns of an updated row (`level=column`).
+        tables: Patterns of the tables to undo. If empty, all tables are undone.
     """
 
     gtids: GtidSet
@@ -48,3 +50,5 @@ class Request:
     history: str = ""
     should_stop: Callable[[], str] = str
     resumed: bool = False
+    by_column: bool = False
+    tables: tuple[str, ...] = ()

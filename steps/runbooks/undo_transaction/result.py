@@ -36,7 +36,8 @@ class Sample:
 class TableResult:
     """The numbers of rows to insert, update and delete in one table.
 
-    `undone` is the number of rows that the current attempt has changed and committed.
+    `undone` is the number of rows that the current attempt has changed and committed. `update_conflicts` is the number
+    of conflicts in rows that the transactions updated.
     """
 
     name: str
@@ -47,6 +48,7 @@ class TableResult:
     conflicts: int = 0
     samples: list[Sample] = field(default_factory=list)
     conflict_samples: list[Sample] = field(default_factory=list)
+    update_conflicts: int = 0
 
     @property
     def planned(self) -> int:
@@ -63,6 +65,9 @@ class Result:
         undo_gtids: The transactions that this workflow and those other workflows committed for the undo.
         problem: The reason for a refusal or a stop.
         uncounted: Whether the workflow may have committed batches that `undone` and `undo_gtids` do not include.
+        notes: Sentences about changes that are kept and about columns that were added since.
+        avoidable: The number of conflicts that `level=column` would avoid, or None if they were not counted.
+        deferred: Whether the preflight left the planning to the undo step.
     """
 
     cluster: str
@@ -75,6 +80,9 @@ class Result:
     undo_gtids: GtidSet = field(default_factory=GtidSet)
     problem: str = ""
     uncounted: bool = False
+    notes: list[str] = field(default_factory=list)
+    avoidable: int | None = None
+    deferred: bool = False
 
     @property
     def planned(self) -> int:
@@ -90,7 +98,16 @@ class Result:
         return self.planned if self.verdict == Verdict.PLANNED else self.undone
 
     @property
+    def remarks(self) -> list[str]:
+        """The notes, and the effect that `level=column` would have."""
+        if self.avoidable is None:
+            return self.notes
+        return [*self.notes, f"level=column would avoid {self.avoidable:,} of {counted(self.conflicts, 'conflict')}."]
+
+    @property
     def sentence(self) -> str:
+        if self.deferred:
+            return "The rows have not been checked yet. The next step plans the undo and applies it."
         skipped = f"{counted(self.conflicts, 'row')} with a conflict"
         if self.verdict == Verdict.PLANNED:
             return (
@@ -123,4 +140,4 @@ class Result:
             lines.append(f"The report lists {counted(len(self.tables) - SUMMARY_TABLES, 'more table')}.")
         if self.undone_earlier:
             lines.append(f"Earlier runs restored {counted(self.undone_earlier, 'row')}.")
-        return lines
+        return [*lines, *self.remarks]

@@ -6,11 +6,12 @@ import sqlite3
 import tempfile
 from collections.abc import Sequence
 from contextlib import ExitStack, closing, suppress
+from dataclasses import replace
 from pathlib import Path
 
 import mysql.connector
 
-from steps.clients.mysql.connection import SERVER_PORT, session
+from steps.clients.mysql.connection import SERVER_PORT, quoted, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.work_tables import remove_leftovers
 from steps.core import polling
@@ -18,6 +19,7 @@ from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import Progress, log
 from steps.core.report.text import counted
 from steps.runbooks.undo_transaction import samples
+from steps.runbooks.undo_transaction.alterations import AddedColumns
 from steps.runbooks.undo_transaction.batches import Applier, Stopped, logged_bytes
 from steps.runbooks.undo_transaction.checks import Checks, Related
 from steps.runbooks.undo_transaction.images import EventWriter
@@ -25,10 +27,11 @@ from steps.runbooks.undo_transaction.ordering import order
 from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, LiveCluster, Request
 from steps.runbooks.undo_transaction.result import Result, Verdict
 from steps.runbooks.undo_transaction.scan import Scan, cannot_undo
+from steps.runbooks.undo_transaction.selection import TableSelection
 from steps.runbooks.undo_transaction.server import INTERRUPTED, WRITER_LOCK, Server, is_permanent
 from steps.runbooks.undo_transaction.source import Log, find_extent
 from steps.runbooks.undo_transaction.staging import Staging
-from steps.runbooks.undo_transaction.store import SIZE, Change, Store, chunks
+from steps.runbooks.undo_transaction.store import IS_UPDATE, SIZE, Change, Store, chunks
 
 FAILOVER_SECONDS = 180.0
 """How long to retry after temporary failures. The timeout restarts whenever an attempt has committed a batch."""
@@ -41,6 +44,25 @@ def undo(cluster: LiveCluster, request: Request, folder: Path) -> Result:
     Raises:
         Temporary: The primary or the bucket stayed unavailable. Calling this again resumes the undo.
     """
+    result = _undo_with_retries(cluster, request, folder)
+    if result.conflicts and not request.by_column and result.verdict in (Verdict.PLANNED, Verdict.REFUSED):
+        result.avoidable = _count_avoidable(cluster, request, result)
+    return result
+
+
+def _count_avoidable(cluster: LiveCluster, request: Request, result: Result) -> int | None:
+    """Plan the undo again with `level=column`, and return by how much that reduces the conflicts, if it is known."""
+    if not any(table.update_conflicts for table in result.tables):
+        return None
+    with tempfile.TemporaryDirectory() as folder, suppress(Temporary):
+        other = replace(request, apply=False, skip_conflicts=True, by_column=True)
+        plan = _Attempt(cluster, other, Path(folder) / CONFLICTS_FILE, 0, False).run()
+        if plan.verdict in (Verdict.PLANNED, Verdict.NOTHING_TO_DO):
+            return max(0, result.conflicts - plan.conflicts)
+    return None
+
+
+def _undo_with_retries(cluster: LiveCluster, request: Request, folder: Path) -> Result:
     deadline = polling.now() + FAILOVER_SECONDS
     undone, uncounted = 0, request.resumed
     while True:
@@ -79,7 +101,7 @@ class _Attempt:
     def run(self) -> Result:
         cluster, request, result = self._cluster, self._request, self._result
         self._address = address = cluster.primary()
-        self._conflicts.write_text("table,key,conflict\n")
+        self._conflicts.write_text(",".join(samples.CONFLICT_FIELDS) + "\n")
         try:
             with ExitStack() as stack:
                 primary = session(address, SERVER_PORT, cluster.credentials, what="the primary", read_timeout=120)
@@ -124,13 +146,21 @@ class _Attempt:
         cluster, request, result, server = self._cluster, self._request, self._result, self._server
         credentials, wanted = cluster.credentials, request.gtids
         extent = find_extent(cluster.archives(), cluster.created, self._address, credentials, wanted, request.history)
-        position = Log(extent, wanted, self._address, credentials, cluster.keyring)
         server.create_progress_table()
-        scan = Scan(server, position, self._store, wanted)
-        scan.read()
+        added = AddedColumns()
+        while True:
+            position = Log(extent, wanted, self._address, credentials, cluster.keyring)
+            self._selection = TableSelection(server, request.tables)
+            scan = Scan(server, position, self._store, wanted, request.by_column, self._selection, added)
+            scan.read()
+            if added.as_expected:
+                break
+            added = AddedColumns(added.found)
+            self._store.clear()
         self._count_batches(scan)
         if scan.problems:
             raise scan.problems[0]
+        result.notes = self._selection.notes()
         server.describe_format(position.format_description)
         self._writer = EventWriter(server.server_id, position.checksum_bytes)
         try:
@@ -141,7 +171,11 @@ class _Attempt:
             raise
         log("undo-planned", rows=result.planned, conflicts=result.conflicts, tables=len(result.tables))
         if result.conflicts and not request.skip_conflicts:
-            problem = f"{counted(result.conflicts, 'row')} cannot be restored without overwriting later changes"
+            orphans = self._store.value("SELECT 1 FROM changes WHERE conflict LIKE 'its parent row is missing%'")
+            harm = "breaking a foreign key" if orphans else "overwriting later changes"
+            problem = f"{counted(result.conflicts, 'row')} cannot be restored without {harm}"
+            if orphans and self._store.value("SELECT 1 FROM changes WHERE touched IS NOT NULL"):
+                problem += " or overwriting later changes"
             raise Refused.because([f"{problem}. See the report, and set on-conflict=skip to undo the other rows"])
         if not (result.planned or result.conflicts or result.undone):
             result.verdict = Verdict.NOTHING_TO_DO
@@ -184,6 +218,36 @@ class _Attempt:
         self._tables = [samples.describe_table(server, store, staging) for staging in self._stagings]
         self._list_conflicts()
         self._check_cycles()
+        self._check_tables_left_out()
+        self._check_added_columns()
+
+    def _check_tables_left_out(self) -> None:
+        """Refuse the undo if a row violates a foreign key to or from a table that `tables` leaves out."""
+        left_out = set(self._selection.left_out)
+        for table in self._store.tables if left_out else ():
+            for key in (*table.definition.parents, *table.definition.children):
+                violated = "SELECT 1 FROM changes WHERE SUBSTR(conflict, -LENGTH(?1)) = ?1"
+                if (other := left_out & {key.parent, key.child}) and self._store.value(violated, f"foreign key {key}"):
+                    problem = f"undoing only the selected tables would break the foreign key {key}"
+                    raise Refused.because([f"{problem}. Add {other.pop()} to tables"])
+
+    def _check_added_columns(self) -> None:
+        """Refuse the undo if a column that was added since would get a wrong value. Otherwise note its value."""
+        for table, counts in zip(self._store.tables, self._tables, strict=True):
+            if not table.added:
+                continue
+            subject = f"{table.name} has the new column{'s' * (len(table.added) > 1)}"
+            subject += f" {', '.join(quoted(column.name) for column in table.added)}"
+            rewritten = f"SELECT 1 FROM changes WHERE tbl = ? AND conflict IS NULL AND cycle AND {IS_UPDATE}"
+            if self._store.value(rewritten, table.number):
+                cannot_undo(f"{subject}, whose values would be lost in updated rows that depend on each other")
+            if counts.insert:
+                for column in table.added:
+                    if not column.can_be_omitted:
+                        cannot_undo(f"the new column {quoted(column.name)} of {table.name} has no constant default")
+                self._result.notes.append(f"{subject}. Rows that are inserted again get the default value.")
+            if counts.update:
+                self._result.notes.append(f"{subject}. Updated rows keep their current value.")
 
     def _list_conflicts(self) -> None:
         samples.list_conflicts(self._server, self._store, self._stagings, self._tables, self._conflicts)

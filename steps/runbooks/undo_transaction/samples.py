@@ -1,19 +1,24 @@
-"""Reads sample rows and conflicting keys for the report. MySQL converts the binary row images to text."""
+"""Reads sample rows and conflicting rows for the report. MySQL converts the binary row images to text."""
 
 from __future__ import annotations
 
 import csv
+import json
 from collections.abc import Sequence
 from itertools import islice
 from pathlib import Path
 
-from steps.runbooks.undo_transaction.definitions import Column
+from steps.runbooks.undo_transaction.definitions import SHOWN_CHARACTERS, Column
 from steps.runbooks.undo_transaction.result import Sample, TableResult, Values
 from steps.runbooks.undo_transaction.server import Server
 from steps.runbooks.undo_transaction.staging import ID, Staging
-from steps.runbooks.undo_transaction.store import Change, Store, chunks
+from steps.runbooks.undo_transaction.store import LOGGED_COLUMNS, Change, Store, chunks
 
 SAMPLES, CONFLICT_SAMPLES = 3, 10
+CONFLICT_FIELDS = ("table", "key", "conflict", "before", "after", "now")
+CSV_CHARACTERS = 10_000
+"""Maximum length of a value in the list of conflicts. A longer one is truncated and marked."""
+_CSV_ROWS = 500
 
 
 def describe_table(server: Server, store: Store, staging: Staging) -> TableResult:
@@ -25,56 +30,76 @@ def describe_table(server: Server, store: Store, staging: Staging) -> TableResul
     ).fetchone()
     insert, update, delete = map(int, counts)
     result = TableResult(str(staging.table.name), insert, update, delete)
-    first = islice(store.changes(f"{mine} AND conflict IS NULL"), SAMPLES)
-    result.samples = [_sample(server, store, staging, change) for change in first]
+    first = list(islice(store.changes(f"{mine} AND conflict IS NULL", LOGGED_COLUMNS), SAMPLES))
+    result.samples = _samples(server, store, staging, first, SHOWN_CHARACTERS)
     return result
 
 
 def list_conflicts(
     server: Server, store: Store, stagings: Sequence[Staging], results: Sequence[TableResult], path: Path
 ) -> None:
-    """Write each conflict's row key and reason to a CSV file, and add the first few conflicts to `results`."""
+    """Write each conflict's key, reason and values to a CSV file, and add the first few conflicts to `results`."""
     with path.open("w", newline="", encoding="utf-8") as file:
         writer = csv.writer(file)
-        writer.writerow(["table", "key", "conflict"])
+        writer.writerow(CONFLICT_FIELDS)
         for staging, result in zip(stagings, results, strict=True):
-            result.conflicts, result.conflict_samples = 0, []
-            key = _key_columns(staging)
-            for chunk in chunks(store.changes(f"tbl = {staging.table.number} AND conflict IS NOT NULL")):
-                rows = _read(server, staging, chunk, [column.shown("s") for column in key])
-                for change in chunk:
-                    reason = store.value("SELECT conflict FROM changes WHERE id = ?", change.id)
-                    writer.writerow([result.name, _key(key, rows.get(change.id) or rows[-change.id]), reason])
+            result.conflicts, result.update_conflicts, result.conflict_samples = 0, 0, []
+            conflicts = store.changes(f"tbl = {staging.table.number} AND conflict IS NOT NULL", LOGGED_COLUMNS)
+            for chunk in chunks(conflicts):
+                for start in range(0, len(chunk), _CSV_ROWS):
+                    for row in _samples(server, store, staging, chunk[start : start + _CSV_ROWS], CSV_CHARACTERS + 1):
+                        cells = [result.name, row.key, row.conflict, *map(_json, (row.before, row.after, row.live))]
+                        writer.writerow(map(_as_text, cells))
                 result.conflicts += len(chunk)
-                for change in chunk[: CONFLICT_SAMPLES - len(result.conflict_samples)]:
-                    result.conflict_samples.append(_sample(server, store, staging, change))
+                result.update_conflicts += sum(bool(change.old and change.new) for change in chunk)
+                first = chunk[: CONFLICT_SAMPLES - len(result.conflict_samples)]
+                result.conflict_samples += _samples(server, store, staging, first, SHOWN_CHARACTERS)
 
 
-def _sample(server: Server, store: Store, staging: Staging, change: Change) -> Sample:
+def _json(values: Values | None) -> str:
+    """Format a row as JSON, so that a spreadsheet does not convert its values to numbers, dates or formulas."""
+    if values is None:
+        return "no row"
+    marked = {
+        column: {"truncated": value[:CSV_CHARACTERS]} if value and len(value) > CSV_CHARACTERS else value
+        for column, value in values.items()
+    }
+    return json.dumps(marked, ensure_ascii=False)
+
+
+def _as_text(cell: str) -> str:
+    """Keep a spreadsheet from reading a cell as a formula. A table or column name can start with any character."""
+    return f"'{cell}" if cell.lstrip().startswith(("=", "+", "-", "@")) else cell
+
+
+def _samples(server: Server, store: Store, staging: Staging, changes: Sequence[Change], length: int) -> list[Sample]:
+    """Read the three versions of each row, with at most `length` characters per value."""
+    if not changes:
+        return []
     columns, key = staging.table.definition.columns, _key_columns(staging)
-    fields = [column.shown(alias) for alias in "sl" for column in columns]
-    rows = _read(server, staging, [change], fields, f"LEFT JOIN {staging.live_join('s', 'l')}")
+    server.run("BEGIN")
+    staging.load(changes, whole=True)
+    # Fetch the values as bytes, because a column can contain text that is invalid in its character set.
+    fields = ", ".join(f"CAST({column.shown(alias, length)} AS BINARY)" for alias in "sl" for column in columns)
+    source = f"{staging.sql} s LEFT JOIN {staging.live_join('s', 'l')}"
+    rows = {row[0]: row[1:] for row in server.run_private(f"SELECT s.{ID}, {fields} FROM {source}")}
+    server.run("ROLLBACK")
 
     def values(number: int, start: int) -> Values | None:
-        found = dict(zip((column.name for column in columns), rows.get(number, ())[start:], strict=False))
+        found = {
+            column.name: None if value is None else value.decode(errors="replace")
+            for column, value in zip(columns, rows.get(number, ())[start:], strict=False)
+        }
         return found if found.get(key[0].name) is not None else None
 
-    before, after = values(change.id, 0), values(-change.id, 0)
-    live = values(-change.id, len(columns)) or values(change.id, len(columns))
-    text = _key(key, [(before or after or {}).get(column.name) for column in key])
-    return Sample(text, before, after, live, store.value("SELECT conflict FROM changes WHERE id = ?", change.id) or "")
-
-
-def _read(
-    server: Server, staging: Staging, changes: Sequence[Change], fields: Sequence[str], join: str = ""
-) -> dict[int, Sequence[str | None]]:
-    server.run("BEGIN")
-    staging.load(changes, whole=bool(join))
-    # Fetch the values as bytes, because a column can contain text that is invalid in its character set.
-    selected = ", ".join(f"CAST({field} AS BINARY)" for field in fields)
-    rows = server.run_private(f"SELECT s.{ID}, {selected} FROM {staging.sql} s {join}")
-    server.run("ROLLBACK")
-    return {row[0]: [None if value is None else value.decode(errors="replace") for value in row[1:]] for row in rows}
+    result = []
+    for change in changes:
+        before, after = values(change.id, 0), values(-change.id, 0)
+        live = values(-change.id, len(columns)) or values(change.id, len(columns))
+        text = _key(key, [(before or after or {}).get(column.name) for column in key])
+        conflict = store.value("SELECT conflict FROM changes WHERE id = ?", change.id)
+        result.append(Sample(text, before, after, live, conflict or ""))
+    return result
 
 
 def _key_columns(staging: Staging) -> list[Column]:

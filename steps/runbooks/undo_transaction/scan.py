@@ -5,6 +5,7 @@ Transactions that cannot be undone exactly are refused.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import closing
 from datetime import datetime
 from itertools import pairwise
@@ -15,7 +16,14 @@ from steps.backups.binlogs.statements.statement import Statement, parse
 from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.binlog.events import HEADER, QUERY, Event, Transaction, event_body
 from steps.clients.mysql.binlog.payload import plain_events
-from steps.clients.mysql.binlog.row_images import CASCADES_LOGGED, NO_FOREIGN_KEY_CHECKS, Row, flags_of, read_rows
+from steps.clients.mysql.binlog.row_images import (
+    CASCADES_LOGGED,
+    NO_FOREIGN_KEY_CHECKS,
+    Image,
+    Row,
+    flags_of,
+    read_rows,
+)
 from steps.clients.mysql.binlog.rows import (
     JSON,
     PARTIAL_UPDATE,
@@ -29,13 +37,24 @@ from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.cluster.work_tables import SCHEMA, WORK_TABLE
 from steps.core.errors import Refused
+from steps.runbooks.undo_transaction.alterations import (
+    AddedColumns,
+    Alteration,
+    problem_with_added,
+    read_alteration,
+    without_columns,
+)
+from steps.runbooks.undo_transaction.column_level import ColumnRules
 from steps.runbooks.undo_transaction.definitions import read_definition
 from steps.runbooks.undo_transaction.images import bitmap, full_image, rows_of, split_images, whole_event
+from steps.runbooks.undo_transaction.online_changes import is_shadow_of, refuse_online_change
+from steps.runbooks.undo_transaction.selection import TableSelection
 from steps.runbooks.undo_transaction.server import Server
 from steps.runbooks.undo_transaction.source import Log
 from steps.runbooks.undo_transaction.store import KeyedImage, Store, Table
 
 _INCIDENT, _XA_PREPARE = 26, 38
+_NO_CHANGE = ("SAVEPOINT", "COMMIT", "ANALYZE", "OPTIMIZE", "FLUSH")
 _RowChange = tuple[KeyedImage | None, KeyedImage | None, bytes | None]
 
 
@@ -73,14 +92,30 @@ class Scan:
     row that is already restored therefore has no net change. This lets an interrupted undo resume, even if its last
     COMMIT was not confirmed.
 
+    Args:
+        by_column: Whether later changes to other columns of an updated row are kept instead of being conflicts.
+
     Attributes:
         batches: The committed batches that undo the wanted transactions and have not been undone themselves.
         committed: Commit times of the first and last wanted transaction.
         problems: Reasons to refuse the undo. The scan continues after a problem, so that `batches` is complete.
     """
 
-    def __init__(self, server: Server, log: Log, store: Store, wanted: GtidSet) -> None:
+    def __init__(
+        self,
+        server: Server,
+        log: Log,
+        store: Store,
+        wanted: GtidSet,
+        by_column: bool = False,
+        selection: TableSelection | None = None,
+        added: AddedColumns | None = None,
+    ) -> None:
         self._server, self._log, self._store, self._wanted = server, log, store, wanted
+        self._by_column = by_column
+        self._selection = selection or TableSelection(server)
+        self._added = added or AddedColumns()
+        self._new_triggers: dict[Name, set[str]] = {}
         self._tables: dict[Name, Table] = {}
         self._merged, self._earlier = wanted, log.known
         self._skipped: list[Gtid] = []
@@ -98,11 +133,17 @@ class Scan:
         table.
         """
         tables = -1
-        while tables != len(self._tables):
-            tables = len(self._tables)
+        while tables != len(self._added.asked):
+            tables = len(self._added.asked)
             self._read_to_present()
         for gtid in self._prepared.values():
             self.problems.append(Refused.because([f"{gtid} prepared an XA transaction that has not been committed"]))
+        try:
+            self._selection.refuse_unmatched()
+            for name in self._tables:
+                refuse_online_change(self._server, name, self._new_triggers.get(name, ()))
+        except Refused as error:
+            self.problems.append(error)
         self._only_batches = True
 
     def read_new_batches(self) -> None:
@@ -128,32 +169,44 @@ class Scan:
     def _read_transaction(self, transaction: Transaction, checksum: int) -> None:
         gtid, batch = transaction.gtid, None
         wanted = merged = gtid in self._wanted
+        selected = False
         maps: dict[bytes, tuple[Event, TableMap]] = {}
         for event in plain_events(transaction.events, checksum):
             if event.type == TABLE_MAP:
                 maps[event.data[TABLE_ID]] = event, read_table_map(event, checksum)
             elif event.type in ROW_EVENTS:
                 map_event, layout = maps[event.data[TABLE_ID]]
+                name = Name(layout.schema, layout.table)
                 if batch is None and (batch := read_batch(gtid, event, layout, checksum)):
                     merged = wanted or self._add_batch(batch)
+                elif merged and not self._selection.selects(name):
+                    if batch is None and _may_cascade_unlogged(event):
+                        self._selection.refuse_cascades(name)
                 elif self._only_batches:
                     return
                 elif merged:
+                    selected = True
                     table = self._table(gtid, map_event, layout, checksum)
-                    self._merge(gtid, table, whole_event(event), checksum, may_cascade=batch is None)
-                elif known := self._tables.get(Name(layout.schema, layout.table)):
+                    self._merge(gtid, table, whole_event(event), layout, checksum, may_cascade=batch is None)
+                elif known := self._tables.get(name):
                     self._note_other(gtid, known, whole_event(event), layout, checksum, batch)
-            elif self._only_batches:
-                continue
             elif event.type == QUERY and not is_begin(event, checksum):
                 query = read_query(event, checksum, whole=False)
                 statement = parse(query.readable, query.schema, query.sql_mode, bool(self._server.folds_case))
-                self._read_statement(gtid, statement, wanted)
+                # Record added columns even after a problem, because not knowing them may have caused the problem.
+                if alteration := read_alteration(statement):
+                    self._added.record(statement.table or statement.names[0], alteration)
+                if not self._only_batches:
+                    self._read_statement(gtid, statement, wanted, alteration)
+            elif self._only_batches:
+                continue
             elif event.type == _XA_PREPARE and event.data[HEADER.size]:
                 # The one-phase flag is set (XA COMMIT ... ONE PHASE), so the transaction does not stay prepared.
                 self._prepared = {xid: other for xid, other in self._prepared.items() if other != gtid}
             elif event.type == _INCIDENT:
                 cannot_undo(f"the binary log reports lost events at {gtid}")
+        if batch and not selected and batch.run != self._server.progress and batch in self.batches:
+            self.batches.remove(batch)  # Another run undid the same transactions, but in other tables.
 
     def _add_batch(self, batch: Batch) -> bool:
         """Record a committed batch of an earlier undo if it is relevant, and return whether it was recorded.
@@ -168,7 +221,7 @@ class Scan:
             self.batches.append(batch)
         return True
 
-    def _read_statement(self, gtid: Gtid, statement: Statement, wanted: bool) -> None:
+    def _read_statement(self, gtid: Gtid, statement: Statement, wanted: bool, alteration: Alteration | None) -> None:
         if statement.verb == "XA":
             _, action, xid = statement.sql.split(" ", 2)
             if action == "START" and wanted:
@@ -180,21 +233,27 @@ class Scan:
                 raise Refused.because([problem])
             return
         names = [name for name in (*statement.names, statement.table) if name]
-        if statement.verb in ("SAVEPOINT", "COMMIT") or (names and all(name.schema == SCHEMA for name in names)):
+        if statement.verb in _NO_CHANGE or (names and all(name.schema == SCHEMA for name in names)):
             return
         subject = f"{statement.verb} {statement.kind}".strip()
         if wanted:
             cannot_undo(f"{gtid} is a statement ({subject}), and only row changes can be undone")
+        if statement.kind == "TRIGGER" and statement.table and statement.table in self._tables:
+            self._new_triggers.setdefault(statement.table, set()).add(names[0].table.lower())
+        if alteration:
+            if table := self._tables.get(names[-1]):
+                _note_alteration(gtid, table, alteration)
+            return
         if statement.kind == "SCHEMA" and statement.verb == "DROP":
             names = [name for name in self._tables if name.schema == names[0].schema]
-        elif statement.kind == "INDEX":
-            names = names[1:]
         elif statement.kind == "TABLE" and statement.verb in ("ALTER", "DROP", "RENAME", "TRUNCATE"):
             names += filter(None, [statement.exchanged])
         else:
             return
         for name in names:
             if name in self._tables and "TEMPORARY" not in statement.modifiers:
+                if any(is_shadow_of(other.table, name.table) for other in names):
+                    subject = "an online schema change"
                 cannot_undo(f"{name} was altered since, by {gtid} ({subject})")
         words = [token.word for token in statement.body.tokens]
         drops_key = any(pair in (("DROP", "FOREIGN"), ("DROP", "CONSTRAINT")) for pair in pairwise(words))
@@ -204,11 +263,13 @@ class Scan:
     def _table(self, gtid: Gtid, event: Event, layout: TableMap, checksum: int) -> Table:
         name = Name(layout.schema, layout.table)
         if table := self._tables.get(name):
-            if table.layout != layout:
-                cannot_undo(f"{name} was altered before {gtid}")
+            if gtid in self._wanted and table.altered and len(self._added.pending(name)) != len(table.added):
+                problem = f"a column was added to {name} between the transactions"
+                raise Refused.because([f"{problem}. Undo those from {gtid} onward first, and then the earlier ones"])
             return table
         if name.schema in SYSTEM_SCHEMAS:
             raise Refused.because([f"{gtid} changes {name}, which belongs to the server, the operator or Tiphys"])
+        pending = self._added.pending(name)
         definition = read_definition(self._server, name)
         if definition is None:
             cannot_undo(f"{name} was dropped or renamed since")
@@ -216,25 +277,57 @@ class Scan:
             cannot_undo(f"{name} is not an InnoDB table with a primary key")
         if layout.columns is None:
             cannot_undo(f"{name} has a column of an unknown type")
+        live_columns = definition.columns
+        added = [column for column in live_columns if column.name.lower() in pending]
+        for column in added:
+            if problem := problem_with_added(definition, column):
+                cannot_undo(problem)
+        definition = without_columns(definition, added)
         if len(layout.types) < len(definition.columns):
             cannot_undo(f"{name} was altered since: it has more columns than in {gtid}")
         if any(index.unique and " array)" in part.expression for index in definition.indexes for part in index.parts):
             cannot_undo(f"{name} has a unique multi-valued index, which cannot be checked for conflicts")
-        table = self._tables[name] = Table(len(self._tables), definition, layout, event_body(event, checksum)[6:])
+        rules = ColumnRules(definition, layout.columns) if self._by_column else None
+        map_body = event_body(event, checksum)[6:]
+        table = Table(len(self._tables), definition, layout, map_body, live_columns=live_columns, rules=rules)
+        self._tables[name] = table
         self._store.tables.append(table)
         return table
 
-    def _merge(self, gtid: Gtid, table: Table, event: Event, checksum: int, *, may_cascade: bool) -> None:
+    def _read_rows(self, gtid: Gtid, table: Table, event: Event, layout: TableMap, checksum: int) -> Iterator[Row]:
+        """Yield the rows of an event with the columns that the table had in the first transaction to undo."""
+        if layout == table.layout and not table.altered:
+            yield from read_rows(event, layout, checksum)
+            return
+        pending = self._added.pending(table.name)
+        present = [column for column in table.live_columns if column.name.lower() not in pending]
+        sources = [at for at, column in enumerate(present) if column in table.definition.columns]
+        widths = tuple(width for at, width in enumerate(layout.columns or ()) if at in sources)
+        if not table.altered or widths != (table.layout.columns or ())[: len(table.definition.columns)]:
+            cannot_undo(f"{table.name} was altered before {gtid}")
+        hidden: Image = dict.fromkeys(range(len(sources), len(table.layout.types)))
+
+        def converted(image: Image | None) -> Image | None:
+            return image and {to: image[at] for to, at in enumerate(sources) if at in image} | hidden
+
+        for before, after, diffs in read_rows(event, layout, checksum):
+            yield Row(
+                converted(before), converted(after), frozenset(sources.index(at) for at in diffs if at in sources)
+            )
+
+    def _merge(
+        self, gtid: Gtid, table: Table, event: Event, layout: TableMap, checksum: int, *, may_cascade: bool
+    ) -> None:
         body, at, complete = rows_of(event, checksum)
         if not complete:
             cannot_undo(f"{gtid} has incomplete row images of {table.name}, because binlog_row_image was not FULL")
         kind = ROW_EVENTS[event.type]
         table.interleaved |= table.written_by_others and may_cascade
-        unlogged = may_cascade and kind != "insert" and not flags_of(event) & (CASCADES_LOGGED | NO_FOREIGN_KEY_CHECKS)
+        unlogged = may_cascade and _may_cascade_unlogged(event)
         self._cascades_unknown |= unlogged
         rows: list[_RowChange] = []
-        if event.type == PARTIAL_UPDATE:
-            rows = [_partial_update(table, row) for row in read_rows(event, table.layout, checksum)]
+        if event.type == PARTIAL_UPDATE or not _is_as_logged(table, layout):
+            rows = [_row_change(table, row) for row in self._read_rows(gtid, table, event, layout, checksum)]
         elif kind == "delete":
             self._store.add_deletes(table, split_images(body, at, table.key))
         elif kind == "insert":
@@ -256,20 +349,48 @@ class Scan:
         self, gtid: Gtid, table: Table, event: Event, layout: TableMap, checksum: int, batch: Batch | None
     ) -> None:
         """Record the keys of the rows that were changed by a transaction that is not being undone."""
-        if layout.columns != table.layout.columns:
-            cannot_undo(f"{table.name} was altered before {gtid}")
         body, at, complete = rows_of(event, checksum)
-        if complete and event.type != PARTIAL_UPDATE:
-            keys = {key for key, _ in split_images(body, at, table.key)}
+        keys: set[bytes] = set()
+        images: list[KeyedImage] = []
+        if complete and event.type != PARTIAL_UPDATE and _is_as_logged(table, layout):
+            images = split_images(body, at, table.key)
         else:
-            rows = read_rows(event, layout, checksum)
-            images = (image for row in rows for image in (row.before, (row.before or {}) | (row.after or {})) if image)
-            keys = {table.key.of_values(image) for image in images if image.keys() >= set(table.key.positions)}
+            for row in self._read_rows(gtid, table, event, layout, checksum):
+                if complete and not row.diffs:
+                    images += filter(None, _row_change(table, row)[:2])
+                    continue
+                for image in (row.before or {}, (row.before or {}) | (row.after or {})):
+                    if image.keys() >= set(table.key.positions):
+                        keys.add(table.key.of_values(image))
+        if table.rules and ROW_EVENTS[event.type] == "update":
+            for (key, before), (new_key, after) in zip(images[::2], images[1::2], strict=True):
+                if key != new_key or (self._store.may_have(key) and not self._store.rebase(table, key, before, after)):
+                    keys.update((key, new_key))
+        else:
+            keys.update(key for key, _ in images)
         table.written_by_others = True
         if batch and not batch.undoes & (self._earlier | self._merged):
             self._store.untouch(table, keys, batch.undoes)
         else:
             self._store.touch(table, keys, str(gtid))
+
+
+def _is_as_logged(table: Table, layout: TableMap) -> bool:
+    """Return whether an event has the same columns as the first change to its table."""
+    # An added column can take the place of the hidden column of a dropped functional index.
+    return layout == table.layout and not (table.altered and len(table.live_columns) > len(table.definition.columns))
+
+
+def _may_cascade_unlogged(event: Event) -> bool:
+    return ROW_EVENTS[event.type] != "insert" and not flags_of(event) & (CASCADES_LOGGED | NO_FOREIGN_KEY_CHECKS)
+
+
+def _note_alteration(gtid: Gtid, table: Table, alteration: Alteration) -> None:
+    table.altered = True
+    if alteration.adds_unique_key:
+        table.interleaved = True
+        if table.definition.key and table.definition.key.name != "PRIMARY":
+            cannot_undo(f"{table.name} has no primary key, and {gtid} added a unique key that may have replaced it")
 
 
 def _changes(table: Table, columns: tuple[str, ...], rows: list[_RowChange]) -> bool:
@@ -278,12 +399,16 @@ def _changes(table: Table, columns: tuple[str, ...], rows: list[_RowChange]) -> 
     return any(before and after and read(before[1])[0] != read(after[1])[0] for before, after, _ in rows)
 
 
-def _partial_update(table: Table, row: Row) -> _RowChange:
-    """Convert a partial JSON update to a before image, an after image and a patch.
+def _row_change(table: Table, row: Row) -> _RowChange:
+    """Convert a row with all columns to a before image, an after image and a patch.
 
-    The after image still contains the old JSON documents. The patch contains the changes to those documents.
+    After a partial JSON update, the after image still contains the old documents, and the patch has their changes.
     """
-    assert row.before is not None and row.after is not None
+    key = table.key.of_values
+    if row.before is None or row.after is None:
+        values = row.before or row.after or {}
+        image = key(values), full_image(values)
+        return (image, None, None) if row.before else (None, image, None)
     after = row.after | {position: row.before[position] for position in row.diffs}
     patch, changed = None, sorted(row.diffs)
     if changed:
@@ -293,5 +418,4 @@ def _partial_update(table: Table, row: Row) -> _RowChange:
             map(documents.index, changed), [column.kind for column in table.definition.columns].count("json")
         )
         patch = b"".join([columns, b"\1", partial, bitmap([], len(changed)), *(row.after[at] or b"" for at in changed)])
-    key = table.key.of_values
     return (key(row.before), full_image(row.before)), (key(after), full_image(after)), patch

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+import mysql.connector
+
 from steps.clients.mysql.binlog.rows import PARTIAL_UPDATE
 from steps.clients.mysql.connection import quoted
 from steps.clients.mysql.tokens import Name
@@ -21,7 +23,22 @@ ID = "`tiphys change`"
 
 Its value is the change's ID for an old row image, and the negated ID for a new row image.
 """
-_BIGINT, _EXACT_BIT_LENGTHS, _VECTOR_DIMENSIONS = b"\x08", b"\1\0", b"\x0d"
+_EXACT_BIT_LENGTHS, _VECTOR_DIMENSIONS = b"\1\0", b"\x0d"
+_BIGINT, _BLOB = (8, b""), (252, b"\2")
+_ROW_TOO_LARGE = 1118
+
+
+def table_map(flags: bytes, name: Name, types: Sequence[tuple[int, bytes]], columns: Sequence[Column]) -> bytes:
+    """Return the body of a table map event without the table ID. `types` has each column's type code and metadata."""
+    names = b"".join(packed(len(part.encode())) + part.encode() + b"\0" for part in name)
+    codes, metadata = bytes(code for code, _ in types), b"".join(part for _, part in types)
+    nullable = bitmap(range(len(columns)), len(types))
+    body = flags + names + packed(len(codes)) + codes + packed(len(metadata)) + metadata + nullable
+    vectors = [int(column.type[len("vector(") : -1]) for column in columns if column.kind == "vector"]
+    # MySQL requires the dimensions of VECTOR columns in the optional metadata of the table map event.
+    if dimensions := b"".join(map(packed, vectors)):
+        body += _VECTOR_DIMENSIONS + packed(len(dimensions)) + dimensions
+    return body
 
 
 class Staging:
@@ -32,28 +49,36 @@ class Staging:
         definition = table.definition
         name = Name(SCHEMA, f"{server.progress.table}_{table.number}")
         self.sql, self._count = name.sql, len(definition.columns)
-        columns = ", ".join(
-            f"{quoted(column.name)} {column.type}{f' COLLATE {column.collation}' if column.collation else ''} NULL"
-            for column in definition.columns
-        )
-        server.run(f"CREATE TABLE {self.sql} ({columns}, {ID} BIGINT NOT NULL PRIMARY KEY) ENGINE=InnoDB")
-        metadata = b"".join(table.layout.metadata[: self._count])
-        names = b"".join(packed(len(part)) + part.encode() + b"\0" for part in name)
-        types = packed(self._count + 1) + table.layout.types[: self._count] + _BIGINT
-        nullable = bitmap(range(self._count), self._count + 1)
-        self._map = _EXACT_BIT_LENGTHS + names + types + packed(len(metadata)) + metadata + nullable
-        vectors = [int(column.type[len("vector(") : -1]) for column in definition.columns if column.kind == "vector"]
-        # MySQL requires the dimensions of VECTOR columns in the optional metadata of the table map event.
-        if dimensions := b"".join(map(packed, vectors)):
-            self._map += _VECTOR_DIMENSIONS + packed(len(dimensions)) + dimensions
+        columns = list(definition.columns)
+        types = list(zip(table.layout.types, table.layout.metadata, strict=True))[: self._count]
+        try:
+            self._create(columns)
+        except mysql.connector.Error as error:
+            if error.errno != _ROW_TOO_LARGE:
+                raise
+            # The row has no room for the ID. TEXT needs less room than a long VARCHAR, and its images are the same.
+            for at, (column, width) in enumerate(zip(definition.columns, table.layout.columns or (), strict=False)):
+                if column.kind in ("varchar", "varbinary") and width.prefix == 2:
+                    columns[at], types[at] = column._replace(type="text" if column.collation else "blob"), _BLOB
+            self._create(columns)
+        self._map = table_map(_EXACT_BIT_LENGTHS, name, [*types, _BIGINT], columns)
         self._all = table.projection(range(self._count))
         self._keys = self._all
         unique = [part for index in definition.indexes if index.unique for part in index.parts]
         if all(part.column for part in unique):
             keys: list[Column] = [part.column for part in unique if part.column]
-            keys += [column for key in definition.parents for column in definition.named(key.child_columns)]
+            keys += [column for key in definition.parents for column in definition.checked_with(key)]
             keys += [column for key in definition.children for column in definition.named(key.parent_columns)]
             self._keys = table.projection(definition.positions(keys))
+
+    def _create(self, columns: Sequence[Column]) -> None:
+        definitions = ", ".join(
+            f"{quoted(column.name)} {column.type}{f' COLLATE {column.collation}' if column.collation else ''}"
+            # InnoDB reserves the name FTS_DOC_ID for a column that is NOT NULL.
+            + (" NOT NULL DEFAULT 0" if column.name == "FTS_DOC_ID" else " NULL")
+            for column in columns
+        )
+        self._server.run(f"CREATE TABLE {self.sql} ({definitions}, {ID} BIGINT NOT NULL PRIMARY KEY) ENGINE=InnoDB")
 
     def load(self, changes: Sequence[Change], *, whole: bool = False) -> None:
         """Insert row images into the staging table. Unless `whole` is set, old images have only their key columns."""

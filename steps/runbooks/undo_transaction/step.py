@@ -1,4 +1,7 @@
-"""The steps of undo-transaction. The preflight makes a plan, and the undo step plans again under the cluster lock."""
+"""The steps of undo-transaction.
+
+The preflight makes the plan for a dry run or an approval. The undo step makes its own under the cluster lock.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +14,7 @@ from typing import TYPE_CHECKING, TypeVar
 import click
 
 from steps.backups.binlogs.values import parse_gtids
+from steps.clients.mysql.name_pattern import PATTERNS, split_patterns
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import require_writable
@@ -82,6 +86,25 @@ def undo_options(function: Function) -> Function:
     return function
 
 
+def scope_options(function: Function) -> Function:
+    """Declare the options that limit the undo to some columns or tables."""
+    level = option(
+        "--level",
+        type=click.Choice(["row", "column"]),
+        default="row",
+        help="Unit to restore. With `row`, any later change to a row is a conflict. With `column`, an update is "
+        "undone only in the columns that it changed, and later changes to other columns are kept.",
+    )
+    tables = option(
+        "--tables",
+        type=PATTERNS,
+        default=None,
+        help="Comma-separated tables to undo (schema.table); * and ? are wildcards. Changes to other tables are "
+        "kept. By default, all tables are undone.",
+    )
+    return level(tables(function))
+
+
 @dataclass(frozen=True)
 class UndoOutputs:
     verdict: str = parameter("planned, undone, nothing-to-do, incomplete or refused.", is_global=True)
@@ -95,7 +118,7 @@ class UndoOutputs:
     report: str = parameter("Path of the HTML report in the bucket.", is_global=True)
     html: Path = artifact("HTML report, with sample values.", "report.html")
     json: Path = artifact("JSON report.", "report.json")
-    csv: Path = artifact("Key and reason of every conflict.", CONFLICTS_FILE)
+    csv: Path = artifact("Key, reason and values of every conflict.", CONFLICTS_FILE)
 
 
 @dataclass(frozen=True)
@@ -107,6 +130,7 @@ class UndoPreflightOutputs(UndoOutputs):
 @step("undo-preflight")
 @undo_options
 @option("--dry-run", type=click.BOOL, default=True, help="Only show the plan. Set it to false to change the rows.")
+@scope_options
 def undo_preflight(
     namespace: str,
     cluster: str,
@@ -117,6 +141,8 @@ def undo_preflight(
     batch_rows: int,
     history: str | None,
     dry_run: bool,
+    level: str = "row",
+    tables: str | None = None,
 ) -> UndoPreflightOutputs:
     """Compare the transactions' rows with the live tables, and report what an undo would change."""
     gtids, skip = parse_gtids("gtid", gtid), on_conflict == "skip"
@@ -124,20 +150,24 @@ def undo_preflight(
     # Fail if the labels declared for the cluster cannot be read, because they might mark it as a production cluster.
     resource = with_declared(kube, kube.cluster(cluster), strict=True)
     request = Request(gtids, workflow, False, skip, batch_rows, rows_per_second, history or "", stop_on_sigterm())
+    request = replace(request, by_column=level == "column", tables=split_patterns(tables))
+    production = is_production(resource.labels)
     if reasons := lock_refusals(resource, workflow):
         result = Result(cluster, gtids, Verdict.REFUSED, problem=str(Refused.because(reasons)))
-    else:
+    elif dry_run or production:
         result = _undo(kube, resource, request)
+    else:
+        result = Result(cluster, gtids, deferred=True)
     planned = result.verdict == Verdict.PLANNED
     advice = ["Nothing was changed. To undo, submit the same command with -p dry-run=false."]
     outputs = _conclude(result, namespace, advice if planned and dry_run else [])
     go = planned and not dry_run
-    production = is_production(resource.labels)
     return UndoPreflightOutputs(**vars(outputs), go=go, needs_approval=go and production)
 
 
 @step(NAME)
 @undo_options
+@scope_options
 def undo_transaction(
     namespace: str,
     cluster: str,
@@ -147,13 +177,15 @@ def undo_transaction(
     rows_per_second: int,
     batch_rows: int,
     history: str | None,
+    level: str = "row",
+    tables: str | None = None,
 ) -> UndoOutputs:
     """Reverse the row changes of transactions in batches. A retry continues after the last committed batch."""
     gtids, skip = parse_gtids("gtid", gtid), on_conflict == "skip"
     kube = client.connect(namespace)
     request = Request(gtids, workflow, True, skip, batch_rows, rows_per_second, history or "", stop_on_sigterm())
     with hold_lock(kube, cluster, workflow, NAME, expires_after=LOCK_SECONDS) as held:
-        request = replace(request, resumed=held.resumed)
+        request = replace(request, resumed=held.resumed, by_column=level == "column", tables=split_patterns(tables))
         return _conclude(_undo(kube, kube.cluster(cluster), request), namespace, [])
 
 

@@ -11,21 +11,27 @@ from typing import Any, NamedTuple
 from steps.clients.mysql.binlog.rows import TableMap
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
-from steps.runbooks.undo_transaction.definitions import Definition
+from steps.runbooks.undo_transaction.column_level import ColumnRules
+from steps.runbooks.undo_transaction.definitions import Column, Definition
 from steps.runbooks.undo_transaction.images import Projection
 
 KeyedImage = tuple[bytes, bytes]
 """A row's key and its full image."""
 CHUNK_ROWS, CHUNK_BYTES = 5000, 4 << 20
 COLUMNS = "id, tbl, old, new, patch, cycle, IFNULL(old_key, key)"
+LOGGED_COLUMNS = COLUMNS.replace("old, new", "IFNULL(logged_old, old), IFNULL(logged_new, new)")
+"""Like `COLUMNS`, but without the later changes that `Store.rebase` has applied to the images."""
+IS_UPDATE = "old IS NOT NULL AND new IS NOT NULL"
 SIZE = "(IFNULL(LENGTH(old), 0) + IFNULL(LENGTH(new), 0))"
+_FILTER_SIZE = 1 << 23
 
 # `touched` names the first unrelated change to the row. If a transaction to undo changed the row again after that,
 # `overwritten` has the image that it replaced, or the image that it inserted.
 _SCHEMA = """
 CREATE TABLE changes (
     id INTEGER PRIMARY KEY, tbl INT, old_key BLOB, key BLOB, old BLOB, new BLOB, patch BLOB,
-    touched TEXT, overwritten BLOB, conflict TEXT, level INT DEFAULT 0, cycle INT DEFAULT 0
+    touched TEXT, overwritten BLOB, conflict TEXT, level INT DEFAULT 0, cycle INT DEFAULT 0,
+    logged_old BLOB, logged_new BLOB
 );
 CREATE INDEX by_key ON changes (tbl, key);
 CREATE INDEX moved ON changes (tbl, old_key) WHERE old_key != key;
@@ -67,7 +73,10 @@ class Table:
             earlier change to the same row.
         written_by_others: Whether an unrelated transaction changed the table after the first transaction to undo.
         interleaved: Whether an unrelated transaction changed the table between two transactions to undo. The rows to
-            restore may then have duplicate unique keys.
+            restore may then have duplicate unique keys. This is also set if a unique key was added since.
+        live_columns: The columns of the live table. Unlike `definition`, they include those that were added since.
+        altered: Whether harmless DDL has changed the table since, so that `map_body` may not match it any more.
+        rules: The rules for `level=column`, or None if whole rows are restored.
     """
 
     number: int
@@ -77,18 +86,36 @@ class Table:
     only_deletes: bool = True
     written_by_others: bool = False
     interleaved: bool = False
+    live_columns: tuple[Column, ...] = ()
+    altered: bool = False
+    rules: ColumnRules | None = None
     key: Projection = field(init=False)
     _stored: Projection = field(init=False)
 
     def __post_init__(self) -> None:
         definition = self.definition
         assert definition.key
+        self.live_columns = self.live_columns or definition.columns
         self.key = self.projection(definition.positions(definition.key.columns))
         self._stored = self.projection(at for at, column in enumerate(definition.columns) if not column.virtual)
 
     @property
     def name(self) -> Name:
         return self.definition.name
+
+    @property
+    def added(self) -> list[Column]:
+        return [column for column in self.live_columns if column not in self.definition.columns]
+
+    def restored(self, change: Change, *, guarded_only: bool = False) -> set[int] | None:
+        """Return the positions of the columns that the undo of a change writes, or None if it needs the whole row.
+
+        Args:
+            guarded_only: Omit the columns that keep a later value instead of causing a conflict.
+        """
+        if not (self.rules and change.old and change.new) or change.patch or change.cycle:
+            return None
+        return (self.rules.guarded if guarded_only else self.rules.restored)(change.old, change.new)
 
     def projection(self, positions: Iterable[int]) -> Projection:
         return Projection(self.layout.columns or (), positions)
@@ -114,6 +141,16 @@ class Store:
         self.folder, self.db = folder, open_database(folder / "changes.db")
         self.db.executescript(_SCHEMA)
         self.tables: list[Table] = []
+        # A Bloom filter of the recorded keys. Most later changes are to other rows, and then need no query.
+        self._filter = bytearray(_FILTER_SIZE)
+
+    def clear(self) -> None:
+        self.db.execute("DELETE FROM changes")
+        self.tables.clear()
+
+    def may_have(self, key: bytes) -> bool:
+        """Return False if no recorded row has ever had this key."""
+        return bool(self._filter[hash(key) % _FILTER_SIZE])
 
     def close(self) -> None:
         self.db.close()
@@ -126,6 +163,8 @@ class Store:
         if table.only_deletes:
             sql = f"INSERT INTO changes (tbl, old_key, key, old) VALUES ({table.number}, ?1, ?1, ?2)"
             self.db.executemany(sql, rows)
+            for key, _ in rows:
+                self._filter[hash(key) % _FILTER_SIZE] = 1
         else:
             for row in rows:
                 self.add(table, row, None)
@@ -145,6 +184,7 @@ class Store:
         """
         table.only_deletes = False
         key, new = after or (before[0] if before else b"", None)
+        self._filter[hash(key) % _FILTER_SIZE] = self._filter[hash(before[0] if before else key) % _FILTER_SIZE] = 1
         known = "SELECT id, new, patch FROM changes WHERE tbl = ?1 AND"
         if before:
             sql = f"{known} key = ?2 AND new IS NOT NULL"
@@ -161,10 +201,29 @@ class Store:
             sql = "UPDATE changes SET touched = IFNULL(touched, 'a change that was not logged') WHERE id = ?"
             self.db.execute(sql, (number,))
         self.db.execute(
-            "UPDATE changes SET key = ?, new = ?, patch = ?,"
+            "UPDATE changes SET key = ?, new = ?, patch = ?, logged_new = NULL,"
             " overwritten = CASE WHEN touched IS NOT NULL THEN IFNULL(?, overwritten) END WHERE id = ?",
             (key, new, patch, None if is_undo else before[1] if before else new, number),
         )
+
+    def rebase(self, table: Table, key: bytes, before: bytes, after: bytes) -> bool:
+        """Apply an unrelated update to both images of an updated row, if it changed none of the columns to restore.
+
+        The images then differ only in the mistake. Return whether the update was applied.
+        """
+        found = self.db.execute(
+            "SELECT id, old, new FROM changes WHERE tbl = ? AND key = ?"
+            f" AND {IS_UPDATE} AND patch IS NULL AND touched IS NULL",
+            (table.number, key),
+        ).fetchone()
+        if not (found and table.rules and (old := table.rules.rebase(found[1], found[2], before, after))):
+            return False
+        self.db.execute(
+            "UPDATE changes SET logged_old = IFNULL(logged_old, old), logged_new = IFNULL(logged_new, new),"
+            " old = ?, new = ? WHERE id = ?",
+            (old, after, found[0]),
+        )
+        return True
 
     def touch(self, table: Table, keys: Iterable[bytes], gtid: str) -> None:
         """Record that an unrelated transaction changed these rows. Only the first such transaction is kept per row."""
@@ -178,8 +237,8 @@ class Store:
         self._set_touched(table, keys, "?3", "undone(touched)", None)
 
     def _set_touched(self, table: Table, keys: Iterable[bytes], value: str, condition: str, gtid: str | None) -> None:
-        rows = [(table.number, key, gtid) for key in keys]
-        for match in ("key = ?2", "old_key = ?2 AND old_key != key"):
+        rows = [(table.number, key, gtid) for key in keys if self.may_have(key)]
+        for match in ("key = ?2", "old_key = ?2 AND old_key != key") if rows else ():
             self.db.executemany(
                 f"UPDATE changes SET touched = {value} WHERE tbl = ?1 AND {match} AND {condition}", rows
             )
@@ -230,8 +289,8 @@ class Store:
                 self.db.execute("DELETE FROM changes WHERE id = ?", (number,))
         self.db.execute("DROP TABLE exchanged")
 
-    def changes(self, condition: str) -> Iterator[Change]:
-        return map(Change._make, self.db.execute(f"SELECT {COLUMNS} FROM changes NOT INDEXED WHERE {condition}"))
+    def changes(self, condition: str, columns: str = COLUMNS) -> Iterator[Change]:
+        return map(Change._make, self.db.execute(f"SELECT {columns} FROM changes NOT INDEXED WHERE {condition}"))
 
 
 def chunks(changes: Iterable[Change]) -> Iterator[list[Change]]:
