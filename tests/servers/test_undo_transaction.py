@@ -303,6 +303,8 @@ def test_refusal_changes_nothing(source, case):
 
 def test_gtids_outside_the_current_history_are_refused(source):
     assert "has not executed" in run_undo(source, GtidSet.parse(f"{GROUP}:999999999")).problem
+    source.catch_up()
+    purge(source.primary)
     assert "older than the binlog archive" in run_undo(source, GtidSet.parse(f"{GROUP}:1")).problem
     commit(source, *ITEMS)
     gtids = commit(source, "DELETE FROM t")

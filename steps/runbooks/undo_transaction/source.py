@@ -1,4 +1,4 @@
-"""Reads a cluster's transactions from a given GTID onward, first from the binlog archive and then from the primary."""
+"""Reads a cluster's transactions from a given GTID onward, from the binlog archive, the primary, or both."""
 
 from __future__ import annotations
 
@@ -9,11 +9,12 @@ from datetime import datetime
 from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.archive.prefetch import open_pieces
 from steps.backups.binlogs.lineage import why_not_following
-from steps.backups.binlogs.members import read_logs
+from steps.backups.binlogs.members import MemberLog, read_logs
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.binlog.events import BinlogReader, Transaction
+from steps.clients.mysql.binlog.files import LIVE_HISTORY, start_of_file
 from steps.clients.mysql.binlog.stream import follow
-from steps.clients.mysql.connection import Credentials
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.core.errors import Refused, Temporary
 
@@ -27,8 +28,10 @@ def find_extent(
     credentials: Credentials,
     wanted: GtidSet,
     confirmed: str,
-) -> Extent:
-    """Return the binlog archive of the live cluster's current GTID history.
+) -> Extent | None:
+    """Return the binlog archive of the live cluster's current GTID history, or None to read only the primary.
+
+    The archive is not used if it is missing or incomplete and the primary still has all of `wanted`.
 
     Args:
         archives: All archives stored under the cluster's name, newest first. Each covers one GTID history.
@@ -36,7 +39,7 @@ def find_extent(
         confirmed: The history ID that the user passed as `history`, or an empty string.
 
     Raises:
-        Refused: The cluster has no current archive, or the GTIDs in `wanted` are unknown or ambiguous.
+        Refused: The GTIDs in `wanted` are unknown or ambiguous, or the binlogs since then no longer exist.
     """
     logs = read_logs({"the primary": address}, credentials)
     if not logs or not logs[0].primary:
@@ -45,32 +48,58 @@ def find_extent(
         problem = f"the cluster has not executed {unknown}. Copy the GTID from `tiphys binlogs list`"
         raise Refused.because([f"{problem}. For a transaction of another cluster or history, use recover-table"])
     own = [each for each in archives if each.history.group == logs[0].group and each.history.is_of_cluster(created)]
-    if not own or own[0].history.ended_by:
-        problem = "the cluster has no current binlog archive. Run `tiphys binlogs status`"
-        raise Refused.because([f'{problem}. Archiving requires the label tiphys.dev/binlogs: "on"'])
-    extent, current = own[0].extent(), own[0].history.id
-    if reason := why_not_following(extent, logs, credentials):
-        raise Refused.because([f"the binlog archive no longer follows the cluster: {reason}. Use recover-table"])
-    if confirmed and confirmed.rpartition("/")[2] != current:
+    extent = own[0].extent() if own and not own[0].history.ended_by else None
+    problem = "the cluster has no current binlog archive"
+    if extent and (reason := why_not_following(extent, logs, credentials)):
+        extent, problem = None, f"the binlog archive no longer follows the cluster: {reason}"
+    current = extent.archive.history.id if extent else LIVE_HISTORY
+    if confirmed and confirmed.rpartition("/")[2] not in (current, LIVE_HISTORY):
         raise Refused.because([f"the cluster's history is {current}, not {confirmed}. Use recover-table"])
-    for archive in [] if confirmed else own[1:]:
+    if not confirmed:
+        _require_unambiguous(wanted, own[1:] if extent else own, current)
+    if extent:
+        problem = _missing_from(extent, wanted, logs[0])
+    if not problem:
+        return extent
+    if purged := wanted & logs[0].purged:
+        advice = (
+            "If another member still has these binlogs, make it the primary with switch-primary and try again. "
+            "Otherwise use recover-table or restore, with a backup from before the transactions"
+        )
+        raise Refused.because([f"the primary has purged {purged} from its binlogs, and {problem}. {advice}"])
+    return None
+
+
+def _require_unambiguous(wanted: GtidSet, older_archives: Sequence[Archive], current: str) -> None:
+    for archive in older_archives:
         if shared := wanted & ((older := archive.extent()).last.known - older.first.before):
             problem = f"the cluster's history forked, and {shared} is also in the older history {archive.history.id}"
             advice = f"If `tiphys binlogs list --json` shows your transaction in {current}, set history={current}"
             raise Refused.because([f"{problem}. {advice}. Otherwise use recover-table"])
+
+
+def _missing_from(extent: Extent, wanted: GtidSet, primary: MemberLog) -> str:
+    """Return the reason why reading from `wanted` onward cannot start in the archive, or an empty string."""
     if early := wanted & extent.first.before:
-        raise Refused.because([f"{early} is older than the binlog archive. Use recover-table with a backup"])
-    if purged := logs[0].purged - extent.last.known:
-        problem = f"the primary has purged {purged}, which is not archived, so the changes until now are unknown"
-        advice = "If `tiphys binlogs status` shows no gap after the archiver has caught up, try again"
-        raise Refused.because([f"{problem}. {advice}. Otherwise use recover-table"])
-    return extent
+        return f"{early} is older than the binlog archive"
+    if purged := primary.purged - extent.last.known:
+        return f"the binlog archive lacks {purged}. `tiphys binlogs status` shows whether the archiver is only behind"
+    known = _start_in(extent, wanted)[1]
+    gaps = (gap for gap in extent.last.gaps if gap.gtids & wanted or gap.gtids - known)
+    return next((f"the binlog archive lacks {gap}" for gap in gaps), "")
+
+
+def _start_in(extent: Extent, wanted: GtidSet) -> tuple[range, GtidSet]:
+    """Return the numbers of the archived segments to read, and the transactions that precede them."""
+    pieces = range(extent.find(lambda piece: bool(piece.known & wanted)), extent.last.number + 1)
+    return pieces, extent.archive.piece(pieces.start).before if pieces else extent.last.known
 
 
 class Log:
     """A cursor over the cluster's transactions.
 
-    It starts at the archived binlog segment that contains the first transaction to undo.
+    It starts at the archived binlog segment that contains the first transaction to undo. If that transaction is not
+    archived, it starts at the primary's binlog file that contains it.
 
     Attributes:
         known: The transactions before the cursor.
@@ -78,21 +107,21 @@ class Log:
     """
 
     def __init__(
-        self, extent: Extent, wanted: GtidSet, address: str, credentials: Credentials, keyring: Keyring | None
+        self, extent: Extent | None, wanted: GtidSet, address: str, credentials: Credentials, keyring: Keyring | None
     ) -> None:
         self._extent, self._address, self._credentials, self._keyring = extent, address, credentials, keyring
-        first = extent.find(lambda piece: bool(piece.known & wanted))
-        self._pieces = range(first, extent.last.number + 1)
-        self.known = extent.archive.piece(first).before if self._pieces else extent.last.known
+        self._pieces, self.known = _start_in(extent, wanted) if extent else (range(0), GtidSet())
         self.format_description, self.checksum_bytes = b"", 0
-        for gap in extent.last.gaps:
-            if gap.gtids & wanted or gap.gtids - self.known:
-                problem = f"the binlog archive lacks {gap}, so the changes since the transactions are unknown"
-                raise Refused.because([f"{problem}. Use recover-table"])
+        if not self._pieces:
+            with session(address, SERVER_PORT, credentials, what="the primary") as connection:
+                self.known |= start_of_file(connection, lambda preceding: bool(preceding & wanted))
+            # Without this check, a purge after `find_extent` would silently leave out some of the transactions.
+            if purged := wanted & self.known:
+                raise Temporary(f"The primary has just purged {purged} from its binlogs.")
 
     def read_until(self, executed: GtidSet) -> Transactions:
         """Yield the transactions after the cursor, until all of `executed` has been read."""
-        if self._pieces:
+        if self._extent and self._pieces:
             archived = self._extent.last.known - self.known
             with closing(open_pieces(self._extent.archive, self._pieces, archived, self._keyring)) as pieces:
                 for _, reader in pieces:

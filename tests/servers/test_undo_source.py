@@ -1,0 +1,62 @@
+"""Tests of undo-transaction on a cluster whose binlog archive is missing, behind or outdated."""
+
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+from binlog_help import purge, sql
+from mysql_group import ROOT
+from undo_cases import ITEMS
+from undo_help import run_undo
+
+from steps.backups.binlogs.archive.documents import Fork
+from steps.backups.binlogs.archive.layout import Archive
+from steps.core.errors import Temporary
+from steps.runbooks.undo_transaction.source import Log
+
+
+def delete_rows(source):
+    """Delete two rows. Return the GTID and the rows before the deletion."""
+    source.commit("USE app", *ITEMS)
+    before = sql(source.primary, "TABLE app.t")
+    return source.commit("DELETE FROM app.t WHERE id < 3"), before
+
+
+def test_undo_without_an_archive_reads_the_primary_until_it_purges(source):
+    source.name = "never-archived"
+    gtids, before = delete_rows(source)
+    sql(source.primary, "FLUSH BINARY LOGS")
+    done = run_undo(source, gtids)
+    assert (done.verdict, sql(source.primary, "TABLE app.t")) == ("undone", before)
+    purge(source.primary)
+    problem = run_undo(source, done.undo_gtids).problem
+    assert f"has purged {done.undo_gtids}" in problem and "no current binlog archive" in problem
+    assert "recover-table" in problem
+
+
+def test_undo_reads_the_primary_if_the_archiver_stopped_before_a_purge(source):
+    purge(source.primary)
+    gtids, before = delete_rows(source)
+    assert (run_undo(source, gtids).verdict, sql(source.primary, "TABLE app.t")) == ("undone", before)
+
+
+def test_gtid_that_is_also_in_an_ended_history_needs_confirmation(source):
+    gtids, before = delete_rows(source)
+    source.catch_up()
+    now = datetime.now(UTC)
+    Archive(
+        source.bucket, replace(source.archive.history, ended_by=Fork(after=now, found=now, reason="test"))
+    ).save_history()
+    assert "set history=live" in run_undo(source, gtids).problem
+    assert (run_undo(source, gtids, history="live").verdict, sql(source.primary, "TABLE app.t")) == ("undone", before)
+
+
+def test_reading_starts_at_the_file_with_the_first_transaction(source):
+    source.commit("USE app", *ITEMS, "FLUSH BINARY LOGS")
+    earlier = source.executed()
+    source.commit("DELETE FROM app.t WHERE id = 1")
+    gtids = source.commit("DELETE FROM app.t WHERE id = 2", "FLUSH BINARY LOGS", "DELETE FROM app.t")
+    assert Log(None, gtids, source.primary.address, ROOT, None).known == earlier
+    purge(source.primary)
+    with pytest.raises(Temporary, match="just purged"):
+        Log(None, gtids, source.primary.address, ROOT, None)
