@@ -12,8 +12,9 @@ from workflows.pack import call, container, runbook, workflow_parameters
 from workflows.sizes import MOVING
 
 DESCRIPTION = """\
-Reverses the row changes of the transactions in `gtid` while clients keep writing. It needs the binlog archive, but no
-backup. It is a dry run unless `dry-run` is false. The report shows the rows per table, sample values and conflicts.
+Reverses the row changes of the transactions in `gtid` while clients keep writing. It reads the binlog archive or the
+primary's own binlogs, and needs no backup. It is a dry run unless `dry-run` is false. The report shows the rows per
+table, sample values and conflicts.
 
 A row that has changed again since is a conflict, and is never overwritten. The run refuses DDL, incomplete row images,
 tables that were altered since, and cascades that were not logged; use `recover-table` for those. A production cluster
@@ -35,8 +36,10 @@ def build() -> WorkflowTemplate:
         entrypoint="undo",
         on_exit="afterwards",
     ) as template:
-        preflight = with_artifact_folder(container(undo_preflight, s3=True, backup_key=True, size=MOVING))
-        apply = with_artifact_folder(container(undo_transaction, s3=True, backup_key=True, size=MOVING))
+        preflight, apply = (
+            with_artifact_folder(container(step, s3=True, s3_needed=False, backup_key=True, size=MOVING))
+            for step in (undo_preflight, undo_transaction)
+        )
         clean_up = container(drill_undo, timeout="5m")
         approval = approval_of("Change the rows, as the output `summary` and the report describe?")
         with Steps(name="afterwards"):

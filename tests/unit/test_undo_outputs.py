@@ -35,3 +35,10 @@ def test_long_gtid_set_is_only_in_the_reports():
     assert json.loads(outputs.json.read_text())["undo_gtids"] == gtids and gtids in outputs.html.read_text()
     with pytest.raises(click.BadParameter):
         GTIDS.convert(outputs.undo_gtids, None, None)
+
+
+def test_run_without_s3_leaves_no_artifacts_for_argo_to_upload(monkeypatch, tmp_path):
+    monkeypatch.setenv("TIPHYS_ARTIFACT_FOLDER", "runs/undo")
+    monkeypatch.delenv("S3_BUCKET", raising=False)
+    outputs = conclude(1)[1]
+    assert not outputs.report and "S3 is not configured" in outputs.summary and not list(tmp_path.iterdir())

@@ -116,6 +116,9 @@ class Scan:
                     self.committed = [*self.committed[:1], transaction.committed]
                 elif not self.committed:
                     self._skipped.append(transaction.gtid)
+                    # A server's binlog file can have millions of transactions before the first wanted one.
+                    if len(self._skipped) >= 10_000:
+                        self._earlier, self._skipped = self._earlier | GtidSet.of(self._skipped), []
                     continue
                 if self._skipped:
                     self._earlier, self._skipped = self._earlier | GtidSet.of(self._skipped), []

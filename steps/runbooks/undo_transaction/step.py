@@ -93,9 +93,9 @@ class UndoOutputs:
     )
     summary: str = parameter("The plan or the result, with the rows per table.", is_global=True)
     report: str = parameter("Path of the HTML report in the bucket.", is_global=True)
-    html: Path = artifact("HTML report, with sample values.", "report.html")
-    json: Path = artifact("JSON report.", "report.json")
-    csv: Path = artifact("Key and reason of every conflict.", CONFLICTS_FILE)
+    html: Path | None = artifact("HTML report, with sample values.", "report.html")
+    json: Path | None = artifact("JSON report.", "report.json")
+    csv: Path | None = artifact("Key and reason of every conflict.", CONFLICTS_FILE)
 
 
 @dataclass(frozen=True)
@@ -173,6 +173,8 @@ def _undo(kube: Kube, resource: Cluster, request: Request) -> Result:
         return topology.primary.address
 
     created, keyring = resource.created_at, Keyring.read(os.environ)
+    if not os.environ.get("S3_BUCKET"):
+        return undo(LiveCluster(name, created, primary, credentials, list), request, outputs_folder())
     with closing(Bucket.from_environment(connections=16)) as bucket:
         cluster = LiveCluster(
             name, created, primary, credentials, lambda: archives_of(bucket, kube.namespace, name), keyring
@@ -202,6 +204,8 @@ def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
         json=data,
         csv=conflicts,
     )
+    if folder and not os.environ.get("S3_BUCKET"):
+        outputs = _without_reports(outputs)
     if result.verdict == Verdict.REFUSED:
         raise Refused(result.problem, outputs)
     if result.uncounted:
@@ -211,3 +215,11 @@ def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
         next_step = "Run a dry run to see what remains" if result.problem else "The report lists the conflicts"
         raise Incomplete(f"{result.sentence} {next_step}.", outputs)
     return outputs
+
+
+def _without_reports(outputs: UndoOutputs) -> UndoOutputs:
+    """Delete the report files. Argo fails a step whose artifacts it cannot upload, but it ignores missing files."""
+    for path in filter(None, (outputs.html, outputs.json, outputs.csv)):
+        path.unlink()
+    summary = f"{outputs.summary}\n  No report was saved, because S3 is not configured. See docs/s3.md."
+    return replace(outputs, summary=summary, report="", html=None, json=None, csv=None)
