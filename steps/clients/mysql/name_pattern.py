@@ -1,4 +1,4 @@
-"""The ``schema`` and ``schema.table`` patterns of a backup's `include` and `exclude` parameters."""
+"""The ``schema`` and ``schema.table`` names and patterns in parameters such as `tables`, `include` and `exclude`."""
 
 from __future__ import annotations
 
@@ -11,9 +11,38 @@ from fnmatch import fnmatchcase
 from steps.core.parameters import Text
 
 _LIST = re.compile(r"(?:`[^`]*`|[^,`])+")
-_QUOTED = re.compile(r"(?P<schema>`[^`]+`|[^.`]+)(?:\.(?P<table>.+))?", re.DOTALL)
+_QUOTED = re.compile(r"(?P<schema>(?:`[^`]*`)+|[^.`]+)(?:\.(?P<table>.+))?", re.DOTALL)
+_NON_ASCII = r"\u00a1-\ud7ff\ue000-\uffff"
+_PLAIN_NAME = re.compile(rf"(?! )[ A-Za-z0-9_${_NON_ASCII}-]*")
+_NEVER_ALLOWED = re.compile(r"[\x00-\x1f\ud800-\udfff\U00010000-\U0010ffff]|\{\{|\$\(")
+"""Control characters, characters that MySQL rejects in names, and text that Argo or Kubernetes would expand."""
 
-PATTERNS = Text("patterns of schemas and tables, separated by commas", "A-Za-z0-9_.,*?$`-", 1000, form="patterns")
+
+class NameList(Text):
+    """A list of MySQL names. It extends `alphabet` by spaces, non-ASCII letters, and any text in backticks."""
+
+    @property
+    def for_webhooks(self) -> Text:
+        """The same type, limited to `alphabet`."""
+        return Text(self.name, self.alphabet, self.max_length, form=self.form)
+
+    @property
+    def expected(self) -> str:
+        return f"{self.name}; put a name that contains punctuation in backticks"
+
+    def problem(self, text: str) -> str:
+        if found := _NEVER_ALLOWED.search(text):
+            return f"it cannot contain {found[0]!r}"
+        if text.count("`") % 2:
+            return "a backtick is not closed. Inside backticks, write a backtick twice"
+        if found := re.search(f"[^ {_NON_ASCII}{self.alphabet}]", re.sub(r"`[^`]*`", "", text)):
+            return f"it cannot contain {found[0]!r} outside backticks. Separate names with commas, as in a,`b#1`"
+        return super().problem("x" * len(text))
+
+
+PATTERNS = NameList("patterns of schemas and tables, separated by commas", "A-Za-z0-9_.,*?$`-", 1000, form="patterns")
+SCHEMA_LIST = NameList("names of schemas, separated by commas", "A-Za-z0-9_,$-", 2000, form="names")
+TABLE_LIST = NameList("schema.table, several separated by commas", "A-Za-z0-9_,.$-", 2000, form="names")
 
 
 def split_patterns(text: str | None) -> tuple[str, ...]:
@@ -38,7 +67,12 @@ class NamePattern:
     @property
     def is_name(self) -> bool:
         """Whether the pattern has no wildcards."""
-        return not set("*?[") & set(re.sub(r"`[^`]*`", "", self.text))
+        return not self.wildcards
+
+    @property
+    def wildcards(self) -> set[str]:
+        """The wildcard characters outside backticks."""
+        return set("*?[") & set(re.sub(r"`[^`]*`", "", self.text))
 
     def has_schema(self, schema: str) -> bool:
         """Return whether the pattern matches a whole schema."""
@@ -72,12 +106,12 @@ def _literal(part: str) -> str:
 
 
 def _unquoted(part: str) -> str:
-    return part[1:-1] if len(part) > 2 and part[0] == part[-1] == "`" else part
+    return part[1:-1].replace("``", "`") if len(part) > 2 and part[0] == part[-1] == "`" else part
 
 
 def quote_if_needed(*names: str) -> str:
     """Return a pattern that matches exactly this schema, or this schema and table."""
-    return ".".join(f"`{name}`" if set(".*?[,") & set(name) else name for name in names)
+    return ".".join(name if _PLAIN_NAME.fullmatch(name) else f"`{name.replace('`', '``')}`" for name in names)
 
 
 def suggestion(wanted: Iterable[str], known: Iterable[str]) -> str:

@@ -125,7 +125,7 @@ def _list(text: str) -> str:
 
 
 def _names(text: str) -> str:
-    return re.sub(r"[^.,]+", lambda found: re.sub(r"^`([^`]+)`\Z", r"\1", found[0]), _list(text))
+    return re.sub(r"[^.,]+", lambda found: re.sub(r"^`([A-Za-z0-9_$-]+)`\Z", r"\1", found[0]), _list(text))
 
 
 _FORMS: dict[str, Callable[[str], str]] = {

@@ -34,12 +34,17 @@ def folds_case(dump: RestorePlan) -> bool:
 
 
 def plan_tables(
-    plan: RecoveryPlan, dump: RestorePlan, patterns: Sequence[str], in_use: Collection[Attached] = ()
+    plan: RecoveryPlan,
+    dump: RestorePlan,
+    patterns: Sequence[str],
+    in_use: Collection[Attached] = (),
+    live: Collection[tuple[str, str]] = (),
 ) -> Request:
     """Resolve the table patterns as of the recovery target, and find the other tables that the replay needs.
 
     Args:
         in_use: The triggers and constraints of the live cluster, if the tables will be swapped in.
+        live: The tables of the live cluster, if the tables will be swapped in.
 
     Raises:
         BadParameters: A pattern matches no table at the target.
@@ -48,7 +53,9 @@ def plan_tables(
     keyring = Keyring.read(os.environ)
     copy = Copy(administrator=plan.archive.history.administrator, fold_case=folds_case(dump))
     everything = analyze(plan, keyring, copy, dump)
-    tables = {name for text in patterns for name in _resolve(text, plan, dump, everything)}
+    matches = {text: _resolve(text, plan, dump, everything) for text in patterns}
+    _refuse_ambiguous_patterns(matches, live)
+    tables = {name for names in matches.values() for name in names}
     _refuse_taken_names(everything, tables, in_use)
     only = frozenset(tables)
     while (script := analyze(replace(plan, only=only), keyring, copy, dump)).lacking:
@@ -102,6 +109,19 @@ def _resolve(text: str, plan: RecoveryPlan, dump: RestorePlan, script: Script) -
             hint = f" Did you mean {join_names(same)}?"
         problem = f"check the name (schema.table), or choose a point at which the table existed.{hint}"
     raise BadParameters(f"No table matches {text} as of {_describe_point(plan)}: {problem}")
+
+
+def _refuse_ambiguous_patterns(matches: Mapping[str, list[Name]], live: Collection[tuple[str, str]]) -> None:
+    """Refuse to replace a live table that is one of several matches of `?`, which is often meant to match one name."""
+    for text, names in matches.items():
+        replaced = [str(name) for name in names if name in live]
+        if replaced and len(names) > 1 and "?" in NamePattern(text).wildcards:
+            raise Refused.because(
+                [
+                    f"{text} matches {join_names(list(map(str, names)))}, so {join_names(replaced)} would be replaced "
+                    "even if intact. In `tables`, list the tables to replace by name"
+                ]
+            )
 
 
 def _refuse_taken_names(script: Script, tables: set[Name], in_use: Collection[Attached]) -> None:

@@ -1,5 +1,6 @@
 """The declaration of `recover-table`."""
 
+from steps.clients.mysql.name_pattern import PATTERNS
 from steps.core.runbook import PREFLIGHT, REPAIR_PRIORITY, Declaration, Lock
 
 RUNBOOK = Declaration(
@@ -14,6 +15,7 @@ RUNBOOK = Declaration(
     approval=True,
     account="tiphys-verifications",
     webhook=("cluster", "tables", "until", "until-gtid", "before-gtid", "skip-gtid", "backup", "dry-run"),
+    narrowed={"tables": PATTERNS.for_webhooks},
 )
 
 STEPS = {

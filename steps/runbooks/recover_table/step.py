@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from dataclasses import replace as replaced
@@ -96,7 +96,7 @@ class RecoverTableOutputs:
     required=True,
     type=PATTERNS,
     help="Comma-separated tables to recover (schema.table), as named at the recovery target; * and ? are "
-    "wildcards. Put names that contain a dot in backticks.",
+    "wildcards. Put names that contain a dot or other punctuation in backticks.",
 )
 @recovery_options
 @option(
@@ -139,7 +139,7 @@ def recover_preflight(
             plan = report.describe_deferred_plan(request, len(recovery.gtids), replace)
         else:
             dump = read_plan(S3Source(bucket, backup_prefix(recovery.backup.name)))
-            request = plan_tables(recovery, dump, patterns, _in_use(kube, cluster, replace))
+            request = plan_tables(recovery, dump, patterns, *_in_use(kube, cluster, replace))
             load = narrowed(dump, request.applied_to(recovery).only)
             plan = report.describe_plan(request, load, len(recovery.gtids), live.tables, replace)
         if not dry_run:
@@ -251,15 +251,16 @@ def _hold(bucket: Bucket, backup: str, workflow: str) -> None:
         raise Temporary(f"{backup} was pruned while the recovery was planned. Run recover-table again.")
 
 
-def _in_use(kube: Kube, cluster: str, replace: bool) -> frozenset[Attached]:
-    """Return the live cluster's triggers and constraints, whose names could conflict with those of recovered tables.
+def _in_use(kube: Kube, cluster: str, replace: bool) -> tuple[Collection[Attached], Collection[tuple[str, str]]]:
+    """Return the live cluster's triggers and constraints, whose names could conflict in a swap, and its tables.
 
-    The result is empty if `replace` is false, because no table is then swapped in.
+    Both are empty if `replace` is false, because no table is then swapped in.
     """
     if not replace:
-        return frozenset()
+        return (), ()
     with find_primary(kube, cluster).session() as connection:
-        return frozenset(read_catalog(connection, read_existing_objects(connection).schemas).attached)
+        live = read_existing_objects(connection)
+        return read_catalog(connection, live.schemas).attached, live.tables
 
 
 def _recover_on_scratch(
@@ -295,7 +296,7 @@ def _recover_on_scratch(
         # A physical backup restores every table, so the changes to all tables are replayed.
         replayed = continuing(plan, backup)
         in_use = _in_use(kube, cluster, replace and not dumped)
-        request = replaced(plan_tables(replayed, backup, request.patterns, in_use), id=request.id)
+        request = replaced(plan_tables(replayed, backup, request.patterns, *in_use), id=request.id)
         plan = request.applied_to(replayed)
     else:
         backup, replayed = read_plan(source), plan
