@@ -49,6 +49,13 @@ CASES = {
     "timestamp": typed("TIMESTAMP(6) NULL", "'2026-03-29 02:30:00.000001'", "'2038-01-18 03:14:07.999999'"),
     "latin1": typed("VARCHAR(9) CHARSET latin1", "X'81E4FF'", "X'00205C20'"),
     "large-blob": typed("LONGBLOB", "REPEAT(X'00FF27', 2000000)", "REPEAT('b', 3000000)"),
+    "wide-row": (
+        [
+            "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(16381))",
+            "INSERT INTO t VALUES (1, 'a '), (2, REPEAT('é', 9000))",
+        ],
+        ["DELETE FROM t WHERE id = 1", "UPDATE t SET v = 'b'"],
+    ),
     "generated-and-invisible": (
         [
             "CREATE TABLE t (id INT PRIMARY KEY, a INT DEFAULT (id + 1), h INT INVISIBLE, s INT AS (a * 2) STORED,"

@@ -15,11 +15,36 @@ from mysql_group import ROOT
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.members import read_logs
 from steps.backups.catalog.listing import parse_time
+from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import Temporary
 from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, LiveCluster, Request
 from steps.runbooks.undo_transaction.run import undo
+
+
+def commit(source, *statements):
+    return source.commit("USE app", *statements)
+
+
+def state(source):
+    """Run CHECK TABLE on every table, and return the rows and the checksum of each."""
+    found = {}
+    with session(source.primary.address, 3306, ROOT) as connection:
+        query(connection, "USE app")
+        for (name,) in query(connection, "SHOW TABLES"):
+            name = "`" + name.replace("`", "``") + "`"
+            assert query(connection, f"CHECK TABLE {name}")[-1][3] == "OK"
+            rows = sorted(query(connection, f"SELECT * FROM {name}"), key=repr)
+            has_json = " json" in query(connection, f"SHOW CREATE TABLE {name}")[0][1]
+            found[name] = rows, has_json or query(connection, f"CHECKSUM TABLE {name}")[0][1]
+    return found
+
+
+def logs_cascades(source):
+    return sql(source.primary, "SHOW VARIABLES LIKE 'innodb_native_foreign_keys'") == [
+        ("innodb_native_foreign_keys", "OFF")
+    ]
 
 
 def live_cluster(name, created, addresses, bucket):

@@ -4,6 +4,7 @@ After the undo, the tables must equal those on a second server on which the mist
 """
 
 import random
+import re
 from contextlib import suppress
 from dataclasses import replace
 
@@ -16,6 +17,7 @@ from random_tables import Column, Kind, Table, numbered, quoted, table
 from undo_help import run_undo
 
 from steps.clients.mysql.connection import query, session
+from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
 
 SESSION = "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', timestamp = 1700000000"
@@ -162,6 +164,76 @@ def test_change_between_decimals_that_round_to_the_same_bigint_is_undone_or_a_co
 
         assert (result.verdict, list(result.listed)) == ("incomplete", [("app.t", "rid=2")])
         assert subject.read(live) == {1: before[1]}
+
+
+def harmless_ddl(rng, subject, step):
+    place = rng.choice(["FIRST", "AFTER rid", "AFTER note", ""])
+    kind = rng.choice(["INT", "BIGINT NOT NULL", "VARCHAR(9) DEFAULT 'x'", "DECIMAL(7, 3) DEFAULT 1.5", "JSON", "BLOB"])
+    clauses = [f"ADD added{step} {kind} {place}", "ADD KEY (note)", "ADD KEY ((note + rid))", "DROP KEY note"]
+    return f"ALTER TABLE {subject.name} {rng.choice([clauses[0], *clauses])}"
+
+
+def added_values(connection, subject):
+    columns = [row[0] for row in query(connection, f"SHOW COLUMNS FROM {subject.name} LIKE 'added%'")]
+    return sorted(query(connection, f"SELECT {', '.join(['rid', 'seen', *columns])} FROM {subject.name}"))
+
+
+@pytest.mark.parametrize(
+    "number, count", [(0, 3), *(pytest.param(number, 12, marks=pytest.mark.soak) for number in range(1, 21))]
+)
+def test_bad_deploy_among_other_writes_and_ddl_equals_a_server_without_it(source, copy, number, count):
+    rng = random.Random(number)
+    with session(source.primary.address, 3306, ROOT) as live, session(copy.address, 3306, ROOT) as spared:
+
+        def on_both(statement):
+            for connection in (live, spared):
+                attempt(connection, statement)
+
+        query(spared, "CREATE SCHEMA app")
+        on_both(SESSION)
+        on_both("USE app")
+        subjects = []
+        for subject in map(Subject, random_tables(number, count, tuple(query(live, COLLATIONS)))):
+            with suppress(mysql.connector.Error):
+                for connection in (live, spared):
+                    query(connection, subject.table.create)
+                    query(connection, f"ALTER TABLE {subject.name} ADD seen INT DEFAULT 0")
+                for rid, row in enumerate(subject.table.rows):
+                    on_both(subject.insert(rid, row))
+                subjects.append(subject)
+        original = {subject: set(subject.read(live)) for subject in subjects}
+
+        def write_counter(subject):
+            # The application writes only to rows that exist on both servers, and that the mistake has not inserted.
+            if rids := sorted(original[subject]):
+                on_both(f"UPDATE {subject.name} SET seen = seen + 1 WHERE rid = {rng.choice(rids)}")
+
+        gtids = GtidSet()
+        for step in range(15 * len(subjects)):
+            subject, start = rng.choice(subjects), source.executed()
+            on_both(f"SET timestamp = {1700000100 + step // 3}")
+            rid = rng.randrange(len(subject.table.rows))
+            attempt(
+                live,
+                re.sub(r"WHERE rid % \d = 0 ORDER BY rid$", f"WHERE rid = {rid}", subject.mistake(rng, 100 + step)),
+            )
+            gtids |= source.executed() - start
+            original[subject] &= set(subject.read(live))
+            write_counter(subject)
+        for step in range(5 * len(subjects)):
+            subject = rng.choice(subjects)
+            on_both(harmless_ddl(rng, subject, step))
+            write_counter(subject)
+
+        result = run_undo(source, gtids, by_column=True, batch_rows=rng.choice([10, 1000]))
+
+        context = [(each.name, each.conflict_samples) for each in result.tables if each.conflicts]
+        context += [s.table.create for s in subjects if str(Name("app", s.table.name)) in [c[0] for c in context]]
+        assert (result.verdict, result.problem) == ("undone", ""), str(context)
+        for subject in subjects:
+            assert subject.read(live) == subject.read(spared), subject.table.create
+            assert added_values(live, subject) == added_values(spared, subject), subject.table.create
+            assert query(live, f"CHECK TABLE {subject.name}")[-1][3] == "OK", subject.table.create
 
 
 ORPHANS = (

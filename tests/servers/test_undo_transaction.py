@@ -12,7 +12,7 @@ from backup_server import test_address
 from binlog_help import Archived, purge, sql
 from mysql_group import GROUP, ROOT, SETTINGS, mysql_group
 from undo_cases import CASES, ITEMS, family, typed
-from undo_help import run_undo, work_tables
+from undo_help import commit, logs_cascades, run_undo, state, work_tables
 
 from steps.backups.binlogs.archive.documents import Fork
 from steps.backups.binlogs.archive.layout import Archive
@@ -24,30 +24,6 @@ from steps.runbooks.undo_transaction.report import write_reports
 from steps.runbooks.undo_transaction.server import Server
 
 soak = pytest.mark.soak
-
-
-def commit(source, *statements):
-    return source.commit("USE app", *statements)
-
-
-def state(source):
-    """Run CHECK TABLE on every table, and return the rows and the checksum of each."""
-    found = {}
-    with session(source.primary.address, 3306, ROOT) as connection:
-        query(connection, "USE app")
-        for (name,) in query(connection, "SHOW TABLES"):
-            name = "`" + name.replace("`", "``") + "`"
-            assert query(connection, f"CHECK TABLE {name}")[-1][3] == "OK"
-            rows = sorted(query(connection, f"SELECT * FROM {name}"), key=repr)
-            has_json = " json" in query(connection, f"SHOW CREATE TABLE {name}")[0][1]
-            found[name] = rows, has_json or query(connection, f"CHECKSUM TABLE {name}")[0][1]
-    return found
-
-
-def logs_cascades(source):
-    return sql(source.primary, "SHOW VARIABLES LIKE 'innodb_native_foreign_keys'") == [
-        ("innodb_native_foreign_keys", "OFF")
-    ]
 
 
 def assert_undone_and_redone(source, setup, mistake, **options):
@@ -176,6 +152,7 @@ def test_skipped_parent_skips_its_children_and_newer_children_are_kept(source):
         ("UPDATE t SET v = 'newer' WHERE id = 2", "a row changed during the run", [(2, 2, "newer")]),
         pytest.param("INSERT INTO t VALUES (30, 3, 'newer')", "error 1062", [(30, 3, "newer")], marks=soak),
         pytest.param("ALTER TABLE t MODIFY v VARCHAR(20) CHARSET latin1", "altered during the run", [], marks=soak),
+        pytest.param("CREATE TRIGGER i AFTER INSERT ON t FOR EACH ROW DO 0", "altered during the run", [], marks=soak),
         pytest.param("TRUNCATE t", "altered during the run", [], marks=soak),
         pytest.param("RENAME TABLE t TO t2, spare TO t", "altered during the run", [], marks=soak),
     ],
@@ -275,7 +252,12 @@ REFUSALS = {
     "minimal": (["SET binlog_row_image = MINIMAL", "DELETE FROM t"], [], "incomplete row images"),
     "noblob": (["SET binlog_row_image = NOBLOB", "DELETE FROM b"], [], "incomplete row images"),
     "column-dropped": (["DELETE FROM t"], ["ALTER TABLE t DROP v"], "app.t was altered since"),
-    "column-added": (["DELETE FROM t"], ["ALTER TABLE t ADD w INT"], "app.t was altered since"),
+    "generated-column-added": (["DELETE FROM t"], ["ALTER TABLE t ADD w INT AS (u) STORED"], "generated values"),
+    "unique-column-added": (["DELETE FROM t"], ["ALTER TABLE t ADD w INT UNIQUE"], "unique or foreign key"),
+    "computed-default": (["DELETE FROM t"], ["ALTER TABLE t ADD w INT DEFAULT (u + 1)"], "no constant default"),
+    "added-and-modified": (["DELETE FROM t"], ["ALTER TABLE t ADD w INT, MODIFY u INT UNSIGNED"], "altered since, by"),
+    "document-id": (["DELETE FROM t"], ["ALTER TABLE t ADD FTS_DOC_ID BIGINT UNSIGNED NOT NULL"], "be used again"),
+    "check-added": (["DELETE FROM t"], ["ALTER TABLE t ADD CONSTRAINT c CHECK (u > 9)"], "altered since, by"),
     "column-renamed": (["DELETE FROM t"], ["ALTER TABLE t RENAME COLUMN v TO w"], "app.t was altered since"),
     "recreated": (["DELETE FROM t"], ["DROP TABLE t", ITEMS[0]], "app.t was altered since"),
     "dropped": (["DELETE FROM t"], ["DROP TABLE t"], "dropped or renamed"),

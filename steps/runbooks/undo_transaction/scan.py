@@ -280,6 +280,8 @@ class Scan:
             cannot_undo(f"{name} is not an InnoDB table with a primary key")
         if layout.columns is None:
             cannot_undo(f"{name} has a column of an unknown type")
+        if any(column.name == "FTS_DOC_ID" for column in definition.columns):
+            cannot_undo(f"{name} has the column FTS_DOC_ID, whose values InnoDB does not allow to be used again")
         live_columns = definition.columns
         added = [column for column in live_columns if column.name.lower() in pending]
         for column in added:

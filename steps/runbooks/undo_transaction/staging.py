@@ -73,9 +73,7 @@ class Staging:
 
     def _create(self, columns: Sequence[Column]) -> None:
         definitions = ", ".join(
-            f"{quoted(column.name)} {column.type}{f' COLLATE {column.collation}' if column.collation else ''}"
-            # InnoDB reserves the name FTS_DOC_ID for a column that is NOT NULL.
-            + (" NOT NULL DEFAULT 0" if column.name == "FTS_DOC_ID" else " NULL")
+            f"{quoted(column.name)} {column.type}{f' COLLATE {column.collation}' if column.collation else ''} NULL"
             for column in columns
         )
         self._server.run(f"CREATE TABLE {self.sql} ({definitions}, {ID} BIGINT NOT NULL PRIMARY KEY) ENGINE=InnoDB")

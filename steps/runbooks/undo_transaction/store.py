@@ -13,7 +13,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.runbooks.undo_transaction.column_level import ColumnRules
 from steps.runbooks.undo_transaction.definitions import Column, Definition
-from steps.runbooks.undo_transaction.images import Projection
+from steps.runbooks.undo_transaction.images import Projection, split_values
 
 KeyedImage = tuple[bytes, bytes]
 """A row's key and its full image."""
@@ -126,6 +126,22 @@ class Table:
             return one == other
         return self._stored.read(one)[0] == self._stored.read(other)[0]
 
+    def lost_own_parent(self, before: bytes | None, after: bytes | None) -> bool:
+        """Return whether two images differ only because a foreign key to the same table was set to NULL.
+
+        If a row that references itself is deleted, MySQL logs ON DELETE SET NULL as an update. It then logs the delete
+        with the values from before that update.
+        """
+        keys = [key for key in self.definition.parents if key.parent == self.name and key.on_delete]
+        if not (keys and before and after):
+            return False
+        references = [column for key in keys for column in self.definition.named(key.child_columns)]
+        old, new = (split_values(self.layout.columns or (), image) for image in (before, after))
+        return all(
+            old[at] == new[at] or column.expression or (column in references and new[at] is None)
+            for at, column in enumerate(self.definition.columns)
+        )
+
 
 def open_database(path: Path | str) -> sqlite3.Connection:
     """Open a disposable database with a small cache."""
@@ -197,7 +213,9 @@ class Store:
             self.db.execute(sql, (table.number, old_key, key, old, new, patch))
             return
         number, expected, was_patched = found
-        if not was_patched and not table.same(expected, before[1] if before else None):
+        found_image = before[1] if before else None
+        is_expected = table.same(expected, found_image) or (not after and table.lost_own_parent(found_image, expected))
+        if not was_patched and not is_expected:
             sql = "UPDATE changes SET touched = IFNULL(touched, 'a change that was not logged') WHERE id = ?"
             self.db.execute(sql, (number,))
         self.db.execute(
