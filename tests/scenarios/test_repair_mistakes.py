@@ -221,7 +221,7 @@ def repairs(platform, tmp_path_factory):
     try:
         platform.succeeds("backup", cluster=CLUSTER)
         archive("on")
-        wait_for(lambda: not repairs.run(f"tiphys binlogs list -c {CLUSTER}", None).returncode, "the archive")
+        wait_for(lambda: not repairs.run(f"tiphys binlogs status -c {CLUSTER}", None).returncode, "the archive")
         yield repairs
     finally:
         print("", *repairs.figures, sep="\n")

@@ -45,7 +45,7 @@ def shop(platform):
         query(connection, "CREATE USER %s IDENTIFIED BY %s", [LOOKALIKE.user, LOOKALIKE.password])
     kube.patch("innodbclusters", SOURCE, {"metadata": {"labels": {BINLOGS_LABEL: "on"}}})
     platform.run_schedule("schedule-binlogs")
-    wait_for(lambda: platform.tiphys("binlogs", "list", "-c", SOURCE).returncode == 0, "the archive")
+    wait_for(lambda: platform.tiphys("binlogs", "status", "-c", SOURCE).returncode == 0, "the archive")
     yield
     delete(platform.kube, SOURCE)
 

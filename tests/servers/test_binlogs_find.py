@@ -210,7 +210,7 @@ def test_show_hides_credentials_and_control_characters_and_fits_80_columns(shop)
     assert "1,200,000" in run(shop, "binlogs show", large)
     for gtid in (update, *secrets):
         assert not re.search(r"sesame|\$[AB]\$|0x24", run(shop, "binlogs show", gtid) + json.dumps(shown(shop, gtid)))
-    assert r"-p $'tables=shop.it\x27s\x1b'" in run(shop, "binlogs show", drop)
+    assert r"-p $'tables=shop.`it\x27s\x1b`'" in run(shop, "binlogs show", drop)
 
 
 @pytest.mark.soak

@@ -14,7 +14,7 @@ from steps.backups.binlogs.archive.piece_file import open_file, open_piece
 from steps.backups.binlogs.archive.prefetch import fetch_pieces
 from steps.backups.binlogs.statements.query_event import Query, is_begin, read_query
 from steps.backups.encryption import Keyring
-from steps.clients.mysql.binlog.events import CHUNK_BYTES, QUERY
+from steps.clients.mysql.binlog.events import CHUNK_BYTES, QUERY, BinlogReader, Transaction
 from steps.clients.mysql.binlog.payload import plain_events
 from steps.clients.mysql.gtid import Gtid, GtidSet
 
@@ -104,10 +104,16 @@ class DdlLog:
         piece = item.piece
         with open_piece(self.extent.archive.bucket, piece, self._keyring_for(piece), item.content) as reader:
             for position, transaction in enumerate(reader.transactions()):
-                # Check only a transaction's first events, because DDL comes directly after the GTID event or BEGIN.
-                # CREATE TABLE ... SELECT is an example of DDL that is logged after a BEGIN event.
-                for event in islice(plain_events(transaction.events, reader.checksum_bytes), 3):
-                    if event.type == QUERY and not is_begin(event, reader.checksum_bytes):
-                        query = read_query(event, reader.checksum_bytes)
-                        if not query.sql.startswith(("XA ", "SAVEPOINT", "COMMIT")):
-                            yield Ddl(Place(piece.number, position, transaction.gtid), query)
+                for query in ddl_in(transaction, reader):
+                    yield Ddl(Place(piece.number, position, transaction.gtid), query)
+
+
+def ddl_in(transaction: Transaction, reader: BinlogReader) -> Iterator[Query]:
+    """Yield the statements of a transaction that may be DDL."""
+    # Check only a transaction's first events, because DDL comes directly after the GTID event or BEGIN.
+    # CREATE TABLE ... SELECT is an example of DDL that is logged after a BEGIN event.
+    for event in islice(plain_events(transaction.events, reader.checksum_bytes), 3):
+        if event.type == QUERY and not is_begin(event, reader.checksum_bytes):
+            query = read_query(event, reader.checksum_bytes)
+            if not query.sql.startswith(("XA ", "SAVEPOINT", "COMMIT")):
+                yield query

@@ -2,8 +2,9 @@
 
 The definition is taken from the last backup or CREATE TABLE statement before the transaction, and is updated with the
 DDL up to the transaction. If that fails, it is taken from a later backup or the live server, provided that no DDL has
-changed the table since the transaction. In both cases, the definition must match the table map event, and the archive
-must have no gap between the definition's source and the transaction.
+changed its columns since the transaction. In both cases, the definition must match the table map event, and the archive
+must have no gap between the definition's source and the transaction. For a member's own binlogs, the live server is
+tried first, because searching backwards reads all of them.
 """
 
 from __future__ import annotations
@@ -28,8 +29,11 @@ from steps.clients.mysql.tokens import Name
 from steps.core.errors import BadParameters, StepError
 from tiphys.binlogs.ddl_log import Ddl, DdlLog, Place
 from tiphys.binlogs.live import LiveServer
+from tiphys.binlogs.member_ddl import MemberDdl
 from tiphys.binlogs.table_layout import Layout, named_layout
 from tiphys.runs.errors import ToolError
+
+_BESIDE_COLUMNS = ("INDEX", "KEY", "UNIQUE", "FULLTEXT", "SPATIAL", "FOREIGN", "CHECK", "PARTITION")
 
 
 class _Unknown(Exception):
@@ -48,9 +52,11 @@ class _Known(NamedTuple):
 
 
 class Definitions:
-    """Looks up the definition that a table had at any point in a cluster's archived binlogs."""
+    """Looks up the definition that a table had at any point in a cluster's binlogs."""
 
-    def __init__(self, log: DdlLog, keyring: Callable[[], Keyring | None], live: LiveServer | None = None) -> None:
+    def __init__(
+        self, log: DdlLog | MemberDdl, keyring: Callable[[], Keyring | None], live: LiveServer | None = None
+    ) -> None:
         self._log, self._keyring, self._live = log, keyring, live
         self._in_backups: dict[tuple[str, Name], _Known | None] = {}
 
@@ -59,7 +65,8 @@ class Definitions:
         if logged.source:
             return logged
         problems = []
-        for find in (self._earlier, self._from_later_backup, self._from_live_server):
+        finders = [self._earlier, self._from_later_backup, self._from_live_server]
+        for find in finders if isinstance(self._log, DdlLog) else reversed(finders):
             try:
                 if known := find(name, place):
                     if layout := named_layout(logged, *known):
@@ -70,12 +77,14 @@ class Definitions:
                     break
             except (_Unknown, StepError, ToolError) as error:
                 problems.append(str(error).rstrip("."))
-        if not self._backups:
+        if not self._backups and isinstance(self._log, DdlLog):
             problems.append("there is no backup")
         return replace(logged, problem="; ".join(dict.fromkeys(problems)) or "its CREATE TABLE was not found")
 
     @cached_property
     def _backups(self) -> list[tuple[Backup, GtidSet]]:
+        if not isinstance(self._log, DdlLog):
+            return []
         archive = self._log.extent.archive
         try:
             backups = finished_backups(archive.bucket)
@@ -125,12 +134,13 @@ class Definitions:
             yield from ((GtidSet.of([ddl.place.gtid]), ddl, "") for ddl in stretch.statements)
 
     def _applied(self, known: _Known | None, statements: list[tuple[Ddl, Statement]]) -> _Known | None:
+        source = "the archived DDL" if isinstance(self._log, DdlLog) else "the logged DDL"
         for ddl, statement in reversed(statements):
             body = statement.body.rest()
             if statement.verb == "CREATE" and statement.kind == "TABLE" and known is None:
                 body.accept("(")
                 like = body.accept("LIKE")
-                known = self._earlier(body.name(), ddl.place) if like else _created(statement, "the archived DDL")
+                known = self._earlier(body.name(), ddl.place) if like else _created(statement, source)
             elif statement.verb == "ALTER" and known:
                 definition = alter_definition(known.definition, statement, str(ddl.place))
                 if definition is None or ddl.query.uses_temporary_table:
@@ -143,34 +153,42 @@ class Definitions:
     def _from_later_backup(self, name: Name, place: Place) -> _Known | None:
         for backup, gtids in reversed(self._backups):
             if place.gtid in gtids:
-                self._require_unchanged(name, place, gtids, f"backup {backup.name}")
+                added = self._require_unchanged(name, place, gtids, f"backup {backup.name}")
                 if known := self._in_backup(backup, name):
-                    return known
+                    return _without(known, added)
         return None
 
     def _from_live_server(self, name: Name, place: Place) -> _Known | None:
-        if self._live is None:
+        if isinstance(self._log, MemberDdl):
+            sql, executed = self._log.create_table(name)
+        elif self._live:
+            sql, executed = self._live.create_table(name)
+            if place.gtid not in executed:
+                raise _Unknown("the live server does not have this transaction")
+            self._log.extent = self._live.wait_until_archived(self._log.extent.archive, executed)
+        else:
             return None
-        sql, executed = self._live.create_table(name)
-        if place.gtid not in executed:
-            raise _Unknown("the live server does not have this transaction")
-        self._log.extent = self._live.wait_until_archived(self._log.extent.archive, executed)
-        self._require_unchanged(name, place, executed, "the live server")
-        return _created(parse(sql, name.schema), "the live server")
+        added = self._require_unchanged(name, place, executed, "the live server")
+        return _without(_created(parse(sql, name.schema), "the live server"), added)
 
-    def _require_unchanged(self, name: Name, place: Place, until: GtidSet, source: str) -> None:
+    def _require_unchanged(self, name: Name, place: Place, until: GtidSet, source: str) -> set[str]:
+        """Check that no DDL after `place` changed the table's columns. Return the names of the columns added since."""
+        added: set[str] = set()
         for stretch in self._log.after(place):
             if stretch.problem:
                 raise _Unknown(stretch.problem)
             for ddl in stretch.statements:
                 statement = _concerning(ddl, name) if ddl.place.gtid in until else None
                 if statement and statement.verb != "CREATE":
-                    raise _Unknown(f"{ddl.place.gtid} changed the table, so {source} has a newer definition")
+                    if (columns := _added_columns(statement)) is None:
+                        raise _Unknown(f"{ddl.place.gtid} changed the table, so {source} has a newer definition")
+                    added |= columns
             if stretch.known is not None and stretch.known.contains(until):
-                return
+                return added
         raise _Unknown(f"the archive has not caught up with {source}")
 
     def _in_backup(self, backup: Backup, name: Name) -> _Known | None:
+        assert isinstance(self._log, DdlLog)
         if (backup.name, name) not in self._in_backups:
             keyring = self._keyring() if backup.encryption else None
             source = S3Source(self._log.extent.archive.bucket, backup_prefix(backup.name), keyring)
@@ -204,6 +222,31 @@ def _concerning(ddl: Ddl, name: Name) -> Statement | None:
     if name.sql.lower() in (other.sql.lower() for other in names):
         raise _Unknown(f"{ddl.place.gtid} changes a table whose name differs only in case")
     return None
+
+
+def _added_columns(statement: Statement) -> set[str] | None:
+    """Return the columns that a statement adds, or None if it may also change the existing columns or the key."""
+    if (statement.verb, statement.kind) != ("ALTER", "TABLE"):
+        return None
+    added = set()
+    for clause in statement.body.rest().split():
+        verb, subject = clause.take().word, clause.peek().word
+        if verb in ("ALGORITHM", "LOCK", "COMMENT", "AUTO_INCREMENT") or subject in _BESIDE_COLUMNS:
+            continue
+        if verb != "ADD" or subject in ("CONSTRAINT", "PRIMARY"):
+            return None
+        clause.accept("COLUMN")
+        items = clause.group().split() if clause.peek().word == "(" else [clause]
+        added |= {item.peek().value.lower() for item in items if item.peek().word not in _BESIDE_COLUMNS}
+    return added
+
+
+def _without(known: _Known, added: set[str]) -> _Known:
+    """Remove columns from a definition, together with the keys that contain them."""
+    columns = tuple(column for column in known.definition.columns if column.name not in added)
+    ids = {column.id for column in columns}
+    unique = {name: key for name, key in known.definition.unique.items() if ids.issuperset(key)}
+    return known._replace(definition=replace(known.definition, columns=columns, unique=unique))
 
 
 def _name_before(statement: Statement, name: Name) -> Name | None:

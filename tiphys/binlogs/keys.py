@@ -52,9 +52,14 @@ class KeyFilter:
         return False
 
 
-def _values(key: str, layout: Layout) -> dict[int, str]:
+def column_positions(layout: Layout) -> dict[str, int]:
+    """Return the position of each column by its lowercase name, and by names such as @1."""
     positions = {f"@{at + 1}": at for at in range(len(layout.fields))}
-    positions |= {field.name.lower(): at for at, field in enumerate(layout.fields)}
+    return positions | {field.name.lower(): at for at, field in enumerate(layout.fields)}
+
+
+def _values(key: str, layout: Layout) -> dict[int, str]:
+    positions = column_positions(layout)
     parts = _split(key)
     for candidate in (parts, [key]):
         pairs = [(name.strip(" `").lower(), sign, value) for name, sign, value in (p.partition("=") for p in candidate)]
@@ -89,6 +94,14 @@ def _split(key: str) -> list[str]:
 
 def _unquoted(text: str) -> str:
     return text[1:-1] if len(text) > 1 and text[0] == text[-1] and text[0] in "'\"" else text
+
+
+def value_test(text: str, field: Field) -> Callable[[bytes | None], bool]:
+    """Return a function that compares a stored value with `text`. An unquoted NULL matches only NULL."""
+    if text.upper() == "NULL":
+        return lambda stored: stored is None
+    test = _test(_unquoted(text), field)
+    return lambda stored: stored is not None and test(stored)
 
 
 def _test(text: str, field: Field) -> _Test:

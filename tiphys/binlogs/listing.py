@@ -6,12 +6,14 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from steps.backups.binlogs.archive.documents import iso
+from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.binlog.rows import ROW_EVENTS
 from steps.clients.mysql.name_pattern import suggestion
 from steps.core.report.text import counted
+from tiphys.binlogs.remedies import command_lines
 from tiphys.binlogs.shortlist import Omitted, Shortlist
 from tiphys.binlogs.summary import Change, Summary
-from tiphys.binlogs.text import COLUMNS, quoted_lines, wrap
+from tiphys.binlogs.text import quoted_lines, wrap
 from tiphys.binlogs.window import Window
 
 MAX_OMITTED_LINES = 10
@@ -56,11 +58,11 @@ def list_lines(shortlist: Shortlist, window: Window, tables: Sequence[str]) -> I
         yield from wrap("Try a longer period, such as --window 1h." + suggestion(tables, others))
     elif shortlist.only_unusual and not shown:
         yield "None of them is unusual."
-    histories = dict.fromkeys(summary.history for summary in shown)
-    for history in histories:
-        yield f"\nHistory {history}:" if len(histories) > 1 else ""
+    has_headings = len({summary.history for summary in shown} - {LIVE_HISTORY}) > 1
+    for history in dict.fromkeys(summary.history for summary in shown) if has_headings else [""] * bool(shown):
+        yield f"\nHistory {history}:" if history else ""
         for summary in shown:
-            if summary.history == history:
+            if history in ("", summary.history):
                 yield from _transaction_lines(summary, window, shortlist)
     if omitted:
         yield f"\nNot shown: {counted(shortlist.matched - len(shown), 'transaction')}"
@@ -68,20 +70,22 @@ def list_lines(shortlist: Shortlist, window: Window, tables: Sequence[str]) -> I
         if not shortlist.only_unusual:
             yield "The largest transactions of each table and kind of change are shown first,"
             yield "alternating with unusual ones. To see others, use --table, --kind, --key,"
-            yield "--unusual, a shorter --window or a higher --limit."
+            yield "--column, --unusual, a shorter --window or a higher --limit."
 
 
-def restore_lines(shortlist: Shortlist, cluster: str, options: str) -> Iterator[str]:
+def restore_lines(shortlist: Shortlist, cluster: str, options: str, program: str = "tiphys") -> Iterator[str]:
     """Yield instructions for restoring to just before a transaction. `options` selects the Kubernetes cluster."""
     shown = shortlist.result()[0]
     gtid = shown[0].gtid if len(shown) == 1 else "GTID"
     yield "\nTo restore into a new cluster up to just before a transaction, run this command."
     yield "To keep the later transactions too, use skip-gtid instead of before-gtid."
-    start, rest = f"  tiphys submit restore {options}", "--wait -p create=true -p backup=latest \\"
-    yield from [start + rest] if len(start + rest) <= COLUMNS else [f"{start}\\", f"    {rest}"]
-    source, target = f"    -p from-cluster={cluster} ", f"-p cluster={cluster[:19].rstrip('-')}-restored \\"
-    yield from [source + target] if len(source + target) <= COLUMNS else [f"{source}\\", f"    {target}"]
-    yield f"    -p before-gtid={gtid}"
+    yield from command_lines(
+        [
+            f"{program} submit restore {options}".rstrip(),
+            *("--wait", "-p create=true", "-p like=backup", "-p backup=latest", f"-p from-cluster={cluster}"),
+            *(f"-p cluster={cluster[:19].rstrip('-')}-restored", f"-p before-gtid={gtid}"),
+        ]
+    )
 
 
 def _change_values(change: Change) -> dict[str, str | None]:

@@ -8,7 +8,7 @@ from typing import cast
 import click
 
 from steps.backups.binlogs.archive.layout import Archive, Extent
-from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.cluster.client import Kube
@@ -19,6 +19,13 @@ from tiphys.runs.api import Cluster
 from tiphys.runs.errors import NotFound
 
 CATCH_UP_SECONDS = 30
+
+
+def show_create_table(connection: Connection, name: Name) -> tuple[str, GtidSet]:
+    """Return a table's CREATE TABLE statement, and the server's `gtid_executed` just after it was read."""
+    query(connection, "SET sql_mode = '', show_gipk_in_create_table_and_information_schema = ON")
+    sql = query(connection, f"SHOW CREATE TABLE {name.sql}")[0][1]
+    return str(sql), GtidSet.parse(str(query(connection, "SELECT @@GLOBAL.gtid_executed")[0][0]))
 
 
 class LiveServer:
@@ -42,9 +49,7 @@ class LiveServer:
             raise NotFound(f"the InnoDBCluster {self._cluster} no longer exists, so its password is unknown")
         credentials = root_credentials(cast(Kube, self._api), InnoDBCluster(clusters[self._cluster]))
         with session(self._host, self._port, credentials, what="the live server") as connection:
-            query(connection, "SET sql_mode = '', show_gipk_in_create_table_and_information_schema = ON")
-            sql = query(connection, f"SHOW CREATE TABLE {name.sql}")[0][1]
-            return str(sql), GtidSet.parse(str(query(connection, "SELECT @@GLOBAL.gtid_executed")[0][0]))
+            return show_create_table(connection, name)
 
     @staticmethod
     def wait_until_archived(archive: Archive, executed: GtidSet) -> Extent:

@@ -7,7 +7,8 @@ import shutil
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
-from functools import cached_property
+from datetime import datetime
+from functools import cached_property, partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -20,13 +21,15 @@ from steps.backups.binlogs.archive.piece_file import open_file, open_piece
 from steps.backups.binlogs.archive.prefetch import fetch_pieces
 from steps.backups.encryption import SECRET, VARIABLES, Keyring
 from steps.clients.mysql.gtid import Gtid
+from steps.clients.mysql.tokens import Name
 from steps.clients.s3.bucket import Bucket
 from tiphys.binlogs.ddl_log import DdlLog, Place
 from tiphys.binlogs.definitions import Definitions
 from tiphys.binlogs.filters import ROW_KINDS
 from tiphys.binlogs.live import LiveServer
-from tiphys.binlogs.row_search import RowSearch
+from tiphys.binlogs.row_search import LayoutFinder, RowSearch
 from tiphys.binlogs.summary import Summary, summarize
+from tiphys.binlogs.table_layout import Layout
 from tiphys.binlogs.window import Window
 from tiphys.runs.api import Cluster
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
@@ -60,8 +63,10 @@ class ArchiveReader:
     Damaged files in the archive are skipped, so that the rest can still be searched.
 
     Attributes:
+        begin: The earliest time that the archive covers.
         end: The latest time that the archive covers.
         damage: Errors for the unreadable objects found so far.
+        fallback: Looks up the column names that the current history and the backups lack.
     """
 
     def __init__(self, api: Cluster, bucket: Bucket, cluster: str, live: LiveServer | None = None) -> None:
@@ -75,19 +80,37 @@ class ArchiveReader:
             extent.archive.history.id: Definitions(DdlLog(extent, self._keyring_for), lambda: self._keyring, live)
             for extent in extents
         }
+        self.fallback: LayoutFinder | None = None
+        self.begin = min(extent.begin for extent in extents)
         self.end = max(extent.complete_until for extent in extents)
 
     def warnings(self, window: Window) -> list[str]:
         """Return warnings about the parts of a time range that the binlog archive does not cover."""
-        warnings = [
+        warnings = self.gap_warnings(window)
+        if not any(extent.begin <= window.begin and window.end <= extent.complete_until for extent in self._extents):
+            warnings.append(f"The archive covers only {self._coverage(window)}.")
+        return warnings
+
+    def gap_warnings(self, window: Window) -> list[str]:
+        return [
             f"The archive has a gap: {gap}."
             for extent in self._overlapping(window)
             for gap in extent.last.gaps
             if gap.after <= window.end and gap.found >= window.begin
         ]
-        if not any(extent.begin <= window.begin and window.end <= extent.complete_until for extent in self._extents):
-            warnings.append(f"The archive covers only {self._coverage(window)}.")
-        return warnings
+
+    def overlaps(self, window: Window) -> bool:
+        return any(extent.begin <= window.end and window.begin <= extent.complete_until for extent in self._extents)
+
+    def has(self, gtid: Gtid, committed: datetime | None = None) -> bool:
+        """Return whether a transaction is archived. Its commit time excludes the histories that had ended by then."""
+        return any(
+            gtid in extent.last.known
+            and gtid not in extent.first.before
+            and not any(gtid in gap.gtids for gap in extent.last.gaps)
+            for extent in self._extents
+            if committed is None or committed <= extent.complete_until
+        )
 
     def search(self, window: Window, found: Callable[[Summary], None], rows: RowSearch | None = None) -> None:
         """Call `found` with the summary of each transaction in a time range, in commit order.
@@ -106,10 +129,10 @@ class ArchiveReader:
                         if expected not in ((history, piece.number, position > 0), (history, piece.number - 1, False)):
                             # Discard the cached table layouts, because DDL may have run since they were read.
                             rows.forget_layouts()
-                        rows.begin(self._definitions[history].layout, Place(piece.number, position, transaction.gtid))
+                        rows.begin(partial(self._layout, archive), Place(piece.number, position, transaction.gtid))
                     found(summary := summarize(transaction, reader, history, rows))
-                    is_last, has_ddl = position + 1 == len(piece.gtids), _has_ddl(summary)
-                    expected = None if has_ddl else (history, piece.number, not is_last)
+                    is_last = position + 1 == len(piece.gtids)
+                    expected = None if has_ddl(summary) else (history, piece.number, not is_last)
 
     def transaction(self, gtid: Gtid, rows: RowSearch, history: str | None = None) -> Summary:
         """Read one transaction from the archive, using a binary search of the binlog files' manifests to find it.
@@ -128,9 +151,16 @@ class ArchiveReader:
         with open_piece(archive.bucket, piece, self._keyring_for(piece)) as reader:
             for position, transaction in enumerate(reader.transactions()):
                 if transaction.gtid == gtid:
-                    rows.begin(self._definitions[archive.history.id].layout, Place(piece.number, position, gtid))
+                    rows.begin(partial(self._layout, archive), Place(piece.number, position, gtid))
                     return summarize(transaction, reader, archive.history.id, rows)
         raise ToolError(f"{piece.file} does not contain {gtid}, although its manifest lists it")
+
+    def _layout(self, archive: Archive, name: Name, logged: Layout, place: Place) -> Layout:
+        layout = self._definitions[archive.history.id].layout(name, logged, place)
+        is_current = archive is self._extents[-1].archive and not archive.history.ended_by
+        if not layout.source and self.fallback and is_current and (live := self.fallback(name, logged, place)).source:
+            return live
+        return layout
 
     def _extent_with(self, gtid: Gtid, history: str | None) -> Extent:
         extents = {extent.archive.history.id: extent for extent in self._extents}
@@ -230,7 +260,7 @@ class ArchiveReader:
         return Keyring.read({variable: secret.get(key, "") for variable, key in VARIABLES.items()})
 
 
-def _has_ddl(summary: Summary) -> bool:
+def has_ddl(summary: Summary) -> bool:
     return any(change.kind not in ROW_KINDS for change in summary.changes)
 
 

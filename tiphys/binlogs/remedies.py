@@ -7,27 +7,39 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
+from rich.cells import cell_len
+
 from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS
+from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from tiphys.binlogs.filters import ROW_KINDS
 from tiphys.binlogs.summary import Summary
 from tiphys.binlogs.text import COLUMNS, wrap
 
 
 class Remedy(NamedTuple):
-    """A suggested command and its description. `words` are its shell-quoted parts, which are never wrapped."""
+    """A suggested command and its description. `words` are its shell-quoted parts."""
 
     text: str
     words: list[str]
 
     def lines(self) -> Iterator[str]:
         yield from wrap(self.text)
-        line = f"  {self.words[0]}"
-        for word in self.words[1:]:
-            if len(f"{line} {word} \\") > COLUMNS:
-                yield f"{line} \\"
-                line = "   "
-            line += f" {word}"
-        yield line
+        yield from command_lines(self.words)
+
+
+def command_lines(words: Sequence[str]) -> Iterator[str]:
+    """Wrap a shell command. Words are kept whole, except for a GTID set that is longer than a line."""
+    line = f"  {words[0]}"
+    for word in words[1:]:
+        if cell_len(f"{line} {word} \\") > COLUMNS:
+            yield f"{line} \\"
+            line = "   "
+        line += f" {word}"
+        # The shell joins these lines into one word, so they cannot be indented.
+        while word.startswith("-p gtid=") and len(line) > COLUMNS - 2 and (end := line.rfind(":", 1, COLUMNS - 1)) > 0:
+            yield f"{line[:end]}\\"
+            line = line[end:]
+    yield line
 
 
 def shell_word(text: str) -> str:
@@ -45,6 +57,8 @@ def remedies(
     program: str = "tiphys",
     *,
     with_fallback: bool = False,
+    undo_parameters: Sequence[str] = (),
+    with_undo: bool = True,
 ) -> list[Remedy]:
     """Return the `recover-table` and `undo-transaction` commands that can repair the damage done by transactions.
 
@@ -53,16 +67,18 @@ def remedies(
 
     Args:
         with_fallback: Whether to add a `recover-table` command to use if `undo-transaction` refuses the transaction.
+        undo_parameters: Further parameters of `undo-transaction`, such as level=column.
+        with_undo: Whether to include `undo-transaction`.
     """
     gtid = str(summaries[0].gtid) if len(summaries) == 1 else "GTID"
     subject = "this transaction" if len(summaries) == 1 else "a transaction"
 
     def submit(template: str, *parameters: str) -> list[str]:
-        pairs = [f"-p {shell_word(pair)}" for pair in (f"cluster={cluster}", *parameters)]
-        return [f"{program} submit {template}", *options, *pairs, "--wait"]
+        return submit_words(program, template, options, f"cluster={cluster}", *parameters)
 
     found = []
-    if tables := {names for summary in summaries if (names := _tables_to_recover(summary))}:
+    archived = [summary for summary in summaries if summary.history != LIVE_HISTORY]
+    if tables := {names for summary in archived if (names := _tables_to_recover(summary))}:
         reason = ""
         if len(summaries) == 1 and summaries[0].incomplete:
             reason = "The row images are incomplete, so the changes cannot be undone. "
@@ -76,18 +92,36 @@ def remedies(
             ("To copy them into a side schema instead, without changing a live table:", ()),
         ):
             found.append(Remedy(text, submit("recover-table", f"tables={names}", f"before-gtid={gtid}", *more)))
-    if any(map(_can_be_undone, summaries)):
-        if with_fallback:
+    if with_undo and any(map(can_be_undone, summaries)):
+        if with_fallback and archived:
             names = _tables_to_recover(replace(summaries[0], incomplete=True))
             text = "If a table has been altered since, or cascades were not logged, recover it:"
             found.append(Remedy(text, submit("recover-table", f"tables={names}", f"before-gtid={gtid}")))
-        preview, undo = (submit("undo-transaction", f"gtid={gtid}", *more) for more in ((), ("dry-run=false",)))
+        preview, undo = (
+            submit("undo-transaction", f"gtid={gtid}", *undo_parameters, *more) for more in ((), ("dry-run=false",))
+        )
         found.append(Remedy(f"To preview undoing all row changes of {subject} on the live cluster:", preview))
         found.append(Remedy("To undo them:", undo))
     return found
 
 
-def _can_be_undone(summary: Summary) -> bool:
+def submit_words(program: str, template: str, options: Sequence[str], *parameters: str) -> list[str]:
+    return [f"{program} submit {template}", *options, *(f"-p {shell_word(pair)}" for pair in parameters), "--wait"]
+
+
+def archive_note(summaries: Sequence[Summary]) -> list[str]:
+    """Return lines that explain why no `recover-table` command is shown, if a transaction would need one."""
+    if not any(summary.history == LIVE_HISTORY and _tables_to_recover(summary) for summary in summaries):
+        return []
+    text = (
+        "DDL and incomplete row images cannot be undone, and recover-table needs a transaction to be archived. If the "
+        "archiver is only behind, run this again later. Otherwise restore the tables from a backup; see "
+        "docs/which-recovery.md."
+    )
+    return ["", *wrap(text)]
+
+
+def can_be_undone(summary: Summary) -> bool:
     return (
         not summary.incomplete
         and all(kind in ROW_KINDS for kind, _ in summary.changes)

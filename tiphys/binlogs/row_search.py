@@ -1,4 +1,4 @@
-"""Reads the rows of transactions for `tiphys binlogs show` and for the option `--key`."""
+"""Reads the rows of transactions for `tiphys binlogs show` and for the options `--key` and `--column`."""
 
 from __future__ import annotations
 
@@ -11,14 +11,16 @@ from steps.clients.mysql.binlog.row_images import Image, Row, read_rows
 from steps.clients.mysql.binlog.rows import ROW_EVENTS, TABLE_ID, TableMap
 from steps.clients.mysql.tokens import Name
 from tiphys.binlogs.cells import Bare, Value, decode
+from tiphys.binlogs.columns import ColumnFilter
 from tiphys.binlogs.ddl_log import Place
 from tiphys.binlogs.filters import ChangeFilter
-from tiphys.binlogs.keys import KeyFilter, UnusableKey
+from tiphys.binlogs.keys import KeyFilter, UnusableKey, column_positions
 from tiphys.binlogs.statements import REDACTED, holds_credentials, without_hashes
 from tiphys.binlogs.summary import Change
 from tiphys.binlogs.table_layout import STRINGS, Layout, logged_layout
 
 LayoutFinder = Callable[[Name, Layout, Place], Layout]
+_Filters = list[KeyFilter | ColumnFilter]
 _PASSWORD_COLUMN = re.compile(r"(.*_)?(passw(or)?d|pwd)(_?(hash|digest))?|authentication_string", re.IGNORECASE)
 
 
@@ -35,12 +37,13 @@ class ShownRow:
 
 @dataclass
 class RowSearch:
-    """Selects rows by table, kind and key, and decodes the first `limit` of them.
+    """Selects rows by table, kind, key and changed column, and decodes the first `limit` of them.
 
     Attributes:
         matched: The number of selected rows.
         hits: The tables and kinds of change for which the current transaction has a selected row.
         unchecked: For each table whose rows could not be compared with the keys, the reason.
+        found_columns: The names of all columns that the compared tables have.
     """
 
     wanted: ChangeFilter
@@ -50,8 +53,10 @@ class RowSearch:
     matched: int = 0
     hits: set[Change] = field(default_factory=set)
     unchecked: dict[Name, str] = field(default_factory=dict)
-    _layouts: dict[bytes, tuple[Layout, KeyFilter | None]] = field(default_factory=dict)
+    _layouts: dict[bytes, tuple[Layout, _Filters | None]] = field(default_factory=dict)
     _current: tuple[LayoutFinder, Place] | None = None
+    columns: Sequence[str] = ()
+    found_columns: set[str] = field(default_factory=set)
 
     def begin(self, find: LayoutFinder, place: Place) -> None:
         """Prepare for the row events of the next transaction, which is at `place` in the archive."""
@@ -63,6 +68,8 @@ class RowSearch:
 
     def wants(self, change: Change) -> bool:
         """Return whether the row events for this table and kind of change should be passed to `add`."""
+        if self.columns and change.kind != "update":
+            return False
         return change in self.wanted and (self.limit > 0 or change not in self.hits)
 
     def add(self, event: Event, table_map: Event, table: TableMap, checksum_bytes: int, count: int | None) -> None:
@@ -70,38 +77,49 @@ class RowSearch:
         change = Change(ROW_EVENTS[event.type], Name(table.schema, table.table))
         if count is None:
             self.unchecked[change.name] = "it has a column of an unknown type. Use `tiphys binlogs export`."
-        elif not self.keys and len(self.rows) >= self.limit:
+        elif not (self.keys or self.columns) and len(self.rows) >= self.limit:
             self.matched += count
         else:
-            layout, keys = self._layout(change.name, table_map.data[: len(table_map.data) - checksum_bytes], table)
-            for row in self._selected(read_rows(event, table, checksum_bytes), change.name, keys):
+            layout, filters = self._layout(change.name, table_map.data[: len(table_map.data) - checksum_bytes], table)
+            for row in self._selected(read_rows(event, table, checksum_bytes), change.name, filters):
                 self.matched += 1
                 self.hits.add(change)
                 if len(self.rows) < self.limit:
                     self.rows.append(_shown(change, layout, row))
 
-    def _selected(self, rows: Iterator[Row], name: Name, keys: KeyFilter | None) -> Iterator[Row]:
-        for row in rows if keys or not self.keys else ():
+    def _selected(self, rows: Iterator[Row], name: Name, filters: _Filters | None) -> Iterator[Row]:
+        if filters is None:
+            return
+        for row in rows:
             try:
-                if keys is None or keys.matches(row):
+                if all(item.matches(row) for item in filters):
                     yield row
             except UnusableKey as error:
                 self.unchecked[name] = str(error)
 
-    def _layout(self, name: Name, data: bytes, table: TableMap) -> tuple[Layout, KeyFilter | None]:
+    def _layout(self, name: Name, data: bytes, table: TableMap) -> tuple[Layout, _Filters | None]:
         if (content := data[TABLE_ID.stop :]) not in self._layouts:
             assert self._current
             find, place = self._current
-            layout, keys = logged_layout(data, table), None
+            layout = logged_layout(data, table)
             # Look up the column names only if they are needed. Positional keys such as @1=5 work without them.
-            if self.limit or not all(re.match(r"@\d+=", key) for key in self.keys):
+            wanted = [*self.keys, *(f"{column}=" for column in self.columns)]
+            if self.limit or not all(re.match(r"@\d+=", key) for key in wanted):
                 layout = find(name, layout, place)
-            try:
-                keys = KeyFilter(self.keys, layout) if self.keys else None
-            except UnusableKey as error:
-                self.unchecked[name] = str(error)
-            self._layouts[content] = layout, keys
+            self._layouts[content] = layout, self._filters(name, layout)
         return self._layouts[content]
+
+    def _filters(self, name: Name, layout: Layout) -> _Filters | None:
+        """Return the filters that a table's rows must pass, or None if they cannot be applied to it."""
+        try:
+            filters: _Filters = [KeyFilter(self.keys, layout)] if self.keys else []
+            if self.columns:
+                filters.append(ColumnFilter(self.columns, layout))
+                self.found_columns |= set(column_positions(layout))
+        except UnusableKey as error:
+            self.unchecked[name] = str(error)
+            return None
+        return filters
 
 
 def _shown(change: Change, layout: Layout, row: Row) -> ShownRow:

@@ -84,8 +84,11 @@ class Shortlist:
         self.matched = 0
         self.names: dict[Name, bool] = {}
 
-    def add(self, summary: Summary, only: Collection[Change] | None = None) -> None:
-        """Consider a transaction for the list. If `only` is given, count only those changes of the transaction."""
+    def add(self, summary: Summary, only: Collection[Change] | None = None) -> bool:
+        """Consider a transaction for the list, and return whether it matches.
+
+        If `only` is given, count only those changes of the transaction.
+        """
         changes = self._wanted_changes(summary)
         if only is not None:
             changes = {change: rows for change, rows in changes.items() if change in only}
@@ -99,6 +102,7 @@ class Shortlist:
             if shape in shapes or len(shapes) < _MAX_SHAPES:
                 shapes[shape] += 1
                 self._keep(self._examples[change, shape], entry)
+        return bool(changes)
 
     def rarity(self, summary: Summary, change: Change) -> tuple[int, int] | None:
         """Return (similar, total) transaction counts if a transaction is unusual, and None otherwise.
@@ -126,7 +130,9 @@ class Shortlist:
             if hidden[change]:
                 largest = next(entry for entry in ranked[change] if entry.position not in shown)
                 omitted.append(Omitted(change, hidden[change], largest.summary.changes.get(change)))
-        return [shown[position].summary for position in sorted(shown)], omitted
+        # The archive and the cluster's own binlogs are searched one after the other, so the positions are not enough.
+        in_order = sorted(shown.values(), key=lambda entry: (entry.summary.committed, entry.position))
+        return [entry.summary for entry in in_order], omitted
 
     def _candidates(self, change: Change, largest: list[_Entry]) -> Iterable[_Entry]:
         schema, table = change.name

@@ -1,4 +1,4 @@
-"""``tiphys binlogs list``, ``show``, ``status`` and ``export``, which read the binlog archive from the bucket."""
+"""``tiphys binlogs list``, ``show``, ``status`` and ``export``. The first two also read the cluster's own binlogs."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _name = click.option(
 
 def _period_options(function: Callable[..., Any]) -> Callable[..., Any]:
     for name, metavar, text in (
-        ("--until", "TIME", "End of the period. [default: the end of the archive]"),
+        ("--until", "TIME", "End of the period. [default: the end of the binlogs]"),
         ("--since", "TIME", "Start of the period, instead of --around, such as 1h for an hour ago."),
         (
             "--window",
@@ -43,7 +43,7 @@ def _period_options(function: Callable[..., Any]) -> Callable[..., Any]:
             "TIME",
             (
                 "Middle of the period, such as 10m (ago), 21:58 (local time) or 2026-12-18T10:00+09:00. [default: the "
-                "end of the archive]"
+                "end of the binlogs]"
             ),
         ),
     ):
@@ -58,6 +58,11 @@ def _filter_options(function: Callable[..., Any]) -> Callable[..., Any]:
             "VALUE",
             "Only the row of --table with this primary key, such as 4711, or 7,eu for a composite key. COLUMN=VALUE "
             "compares any column.",
+        ),
+        (
+            ("--column", "columns"),
+            "NAME",
+            "Only updates that changed this column of --table. With NAME=VALUE, only those that set it to this value.",
         ),
         (("--kind", "kinds"), "KIND", "Only insert, update, delete or ddl, or a statement such as drop."),
         (("--table", "tables"), "SCHEMA.TABLE", "Only changes to this table. * is a wildcard."),
@@ -75,7 +80,7 @@ _mysql = click.option(
 
 @click.group()
 def binlogs() -> None:
-    """Search, check or export the binlog archive."""
+    """Search the binlogs, and check or export their archive."""
 
 
 @binlogs.command("list")
@@ -86,6 +91,7 @@ def binlogs() -> None:
 @click.option(
     "--limit", type=click.IntRange(min=1), default=20, show_default=True, help="Maximum number of transactions to show."
 )
+@click.option("--gtids", "only_gtids", is_flag=True, help="Print only the GTID set of the matches that can be undone.")
 @_json
 @_mysql
 @endpoint_option
@@ -101,58 +107,78 @@ def list_transactions(
     keys: tuple[str, ...] = (),
     unusual: bool = False,
     mysql: str | None = None,
+    columns: tuple[str, ...] = (),
+    only_gtids: bool = False,
     **period: str | None,
 ) -> None:
     """List transactions, to find the GTID of a mistake.
 
+    The command reads the archive. If that is missing or behind, it reads the cluster's own binlogs through the
+    Kubernetes API.
+
     The whole period is always searched. If more than --limit transactions match, the command shows the largest and any
-    unusual transactions for each table and kind of change, and only counts the rest. Exits with 1 if part of the
-    archive is damaged, or if --key cannot be compared with some rows.
+    unusual transactions for each table and kind of change, and only counts the rest. With --table, it also prints the
+    command that undoes all matches. Exits with 1 if part of the archive is damaged, or if --key or --column cannot be
+    compared with some rows.
     """
+    from steps.clients.mysql.binlog.files import LIVE_HISTORY
     from tiphys.binlogs.filters import parse_kinds
     from tiphys.binlogs.listing import list_document, list_lines, restore_lines
     from tiphys.binlogs.live import LiveServer
-    from tiphys.binlogs.reading import ArchiveReader
-    from tiphys.binlogs.remedies import Remedy, remedies, shell_word
+    from tiphys.binlogs.matches import Matches
+    from tiphys.binlogs.remedies import Remedy, archive_note, remedies, shell_word, submit_words
     from tiphys.binlogs.shortlist import Shortlist
-    from tiphys.runs.s3 import bucket_of
+    from tiphys.binlogs.sources import open_sources
 
-    if keys and not tables:
-        raise click.UsageError("--key needs a table. Add --table SCHEMA.TABLE.")
-    rows, live = _row_search(tables, kinds, keys, 0), LiveServer(cluster, name, mysql) if mysql else None
-    with bucket_of(cluster, endpoint) as bucket:
-        reader = ArchiveReader(cluster, bucket, name, live)
-        window = parse_window(reader.end, now=None, **period)
-        warnings = reader.warnings(window)
+    if (keys or columns or only_gtids) and not tables:
+        option = "--key" if keys else "--column" if columns else "--gtids"
+        raise click.UsageError(f"{option} needs a table. Add --table SCHEMA.TABLE.")
+    if only_gtids and (as_json or unusual):
+        raise click.UsageError("--gtids cannot be combined with --json or --unusual.")
+    rows, live = _row_search(tables, kinds, keys, 0, columns), LiveServer(cluster, name, mysql) if mysql else None
+    matches = Matches()
+    with open_sources(cluster, name, endpoint, live) as sources:
+        window = parse_window(sources.end, now=None, **period)
         shortlist = Shortlist(limit, window.focus, tables, parse_kinds(kinds), unusual)
 
-        def add_if_key_matches(summary: Summary) -> None:
-            # TRUNCATE and DROP match any `--key`, because they remove all rows without logging row events.
-            emptied = {change for change in summary.changes if change.kind in ("truncate", "drop") and summary.damaged}
-            shortlist.add(summary, rows.hits | emptied)
+        def add(summary: Summary) -> None:
+            hits = rows.hits if keys or columns else None
+            if keys and not columns and summary.damaged:
+                # TRUNCATE and DROP match any `--key`, because they remove all rows without logging row events.
+                hits = rows.hits | {change for change in summary.changes if change.kind in ("truncate", "drop")}
+            if shortlist.add(summary, hits):
+                matches.add(summary)
 
-        reader.search(window, add_if_key_matches if keys else shortlist.add, rows if keys else None)
+        warnings = sources.search(window, add, rows if keys or columns else None)
+    _require_columns(rows)
     shown, options = shortlist.result()[0], _given_options("kubeconfig", "namespace")
-    commands = remedies(shown, name, options, _program())
-    if as_json:
-        document = {**list_document(shortlist, window), "warnings": warnings, "damage": reader.damage}
-        click.echo(json.dumps(document | _shared_values(rows, commands), indent=2))
+    target = [f"-c {shell_word(name)}", *_given_options("kubeconfig", "namespace", "endpoint", "mysql")]
+    selection = {"table": tables, "kind": kinds, "key": keys, "column": columns}
+    filters = [f"--{option} {shell_word(value)}" for option, values in selection.items() for value in values]
+    level = ["level=column"] if columns else []
+    # Undoing a set from an incomplete search would silently leave part of the mistake in place.
+    gtids = matches.gtids if tables and not (unusual or sources.damage or rows.unchecked) else None
+    is_set = gtids is not None and len(gtids) > 1
+    commands = remedies(shown, name, options, _program(), undo_parameters=level, with_undo=not is_set)
+    submit = submit_words(_program(), "undo-transaction", options, f"cluster={name}", *level)
+    undo_all = matches.commands(submit, [f"{_program()} binlogs list", *target, *filters]) if is_set else []
+    if only_gtids:
+        _warn(warnings)
+        click.echo(str(gtids or ""))
+    elif as_json:
+        document = {**list_document(shortlist, window), "warnings": warnings, "damage": sources.damage}
+        document["gtids"] = str(gtids) if gtids else None
+        click.echo(json.dumps(document | _shared_values(rows, commands + undo_all), indent=2))
     else:
         _echo(list_lines(shortlist, window, tables))
         _warn(warnings)
-        if shown:
-            _echo(restore_lines(shortlist, name, "".join(f"{option} " for option in options)))
-            words = [
-                f"{_program()} binlogs show {shown[0].gtid if len(shown) == 1 else 'GTID'}",
-                f"-c {shell_word(name)}",
-            ]
-            words += _given_options("kubeconfig", "namespace", "endpoint", "mysql")
-            if keys:
-                words += [f"--table {shell_word(table)}" for table in tables]
-                words += [f"--key {shell_word(key)}" for key in keys]
-            has_rows = any(any(summary.changes.values()) for summary in shown)
-            _echo_commands([Remedy("To see the changed rows:", words)] * has_rows + commands)
-    _fail_on(reader.damage)
+        if any(summary.history != LIVE_HISTORY for summary in shown):
+            _echo(restore_lines(shortlist, name, "".join(f"{option} " for option in options), _program()))
+        if any(any(summary.changes.values()) for summary in shown):
+            words = [f"{_program()} binlogs show {shown[0].gtid if len(shown) == 1 else 'GTID'}", *target]
+            commands.insert(0, Remedy("To see the changed rows:", words + filters * bool(keys or columns)))
+        _echo_commands(commands, [*(matches.lines(undo_all) if is_set else ()), *archive_note(shown)])
+    _fail_on(sources.damage)
     _fail_on_unchecked(rows)
 
 
@@ -180,19 +206,19 @@ def show_transaction(
     as_json: bool,
     mysql: str | None,
     endpoint: str | None,
+    columns: tuple[str, ...] = (),
 ) -> None:
     """Show the statement and rows of one transaction.
 
-    An asterisk marks each column that an update changed. Column names come from the binary log, or from a backup and
-    the archived DDL. If they are unknown, the columns are shown as @1, @2 and so on.
+    An asterisk marks each column that an update changed. Column names come from the binary log, from a backup and
+    the logged DDL, or from the live table. If they are unknown, the columns are shown as @1, @2 and so on.
     """
     from steps.backups.binlogs.values import parse_gtids
     from steps.core.errors import BadParameters
     from tiphys.binlogs.live import LiveServer
-    from tiphys.binlogs.reading import ArchiveReader
-    from tiphys.binlogs.remedies import remedies
+    from tiphys.binlogs.remedies import archive_note, remedies
     from tiphys.binlogs.showing import show_document, show_lines
-    from tiphys.runs.s3 import bucket_of
+    from tiphys.binlogs.sources import open_sources
 
     try:
         gtids = parse_gtids("GTID", gtid)
@@ -200,15 +226,17 @@ def show_transaction(
         raise click.UsageError(str(error)) from None
     if len(gtids) != 1:
         raise click.UsageError(f"GTID={gtid} contains {len(gtids)} transactions. Specify exactly one.")
-    rows, live = _row_search(tables, kinds, keys, limit), LiveServer(cluster, name, mysql) if mysql else None
-    with bucket_of(cluster, endpoint) as bucket:
-        summary = ArchiveReader(cluster, bucket, name, live).transaction(next(iter(gtids)), rows, history)
-    commands = remedies([summary], name, _given_options("kubeconfig", "namespace"), _program(), with_fallback=True)
+    rows, live = _row_search(tables, kinds, keys, limit, columns), LiveServer(cluster, name, mysql) if mysql else None
+    with open_sources(cluster, name, endpoint, live) as sources:
+        summary = sources.transaction(next(iter(gtids)), rows, history)
+    _require_columns(rows)
+    options, level = _given_options("kubeconfig", "namespace"), ["level=column"] if columns else []
+    commands = remedies([summary], name, options, _program(), with_fallback=True, undo_parameters=level)
     if as_json:
         click.echo(json.dumps(show_document(summary, rows) | _shared_values(rows, commands), indent=2))
     else:
         _echo(show_lines(summary, rows))
-        _echo_commands(commands)
+        _echo_commands(commands, archive_note([summary]))
     _fail_on_unchecked(rows)
 
 
@@ -278,14 +306,29 @@ def export_files(cluster: Cluster, name: str, folder: Path, endpoint: str | None
     _fail_on(reader.damage)
 
 
-def _row_search(tables: Sequence[str], kinds: Sequence[str], keys: Sequence[str], limit: int) -> RowSearch:
+def _row_search(
+    tables: Sequence[str], kinds: Sequence[str], keys: Sequence[str], limit: int, columns: Sequence[str] = ()
+) -> RowSearch:
     from tiphys.binlogs.filters import ChangeFilter, parse_kinds
     from tiphys.binlogs.row_search import RowSearch
 
     for table in tables:
         if "." not in table.strip("."):
             raise click.UsageError(f"--table={table} is incomplete: use SCHEMA.TABLE, 'SCHEMA.*' or '*.TABLE'")
-    return RowSearch(ChangeFilter(tables, parse_kinds(kinds)), keys, limit)
+    # A comma separates names, unless it may be part of a value.
+    columns = [part for text in columns for part in ([text] if "=" in text else text.split(","))]
+    return RowSearch(ChangeFilter(tables, parse_kinds(kinds)), keys, limit, columns=columns)
+
+
+def _require_columns(rows: RowSearch) -> None:
+    from steps.clients.mysql.name_pattern import suggestion
+    from tiphys.binlogs.columns import column_name
+
+    unknown = [name for name in map(column_name, rows.columns) if name not in rows.found_columns]
+    if unknown and rows.found_columns and not rows.unchecked:
+        raise click.UsageError(
+            f"no updated table has the column {unknown[0]!r}.{suggestion(unknown, rows.found_columns)}"
+        )
 
 
 def _program() -> str:
@@ -303,9 +346,9 @@ def _shared_values(rows: RowSearch, commands: Sequence[Remedy]) -> dict[str, Any
     return {"unchecked": unchecked, "commands": [" ".join(command.words) for command in commands]}
 
 
-def _echo_commands(commands: Sequence[Remedy]) -> None:
-    if commands:
-        _echo(["", *(line for command in commands for line in command.lines())])
+def _echo_commands(commands: Sequence[Remedy], more: Sequence[str] = ()) -> None:
+    if lines := [*(line for command in commands for line in command.lines()), *more]:
+        _echo(["", *lines] if lines[0] else lines)
 
 
 def _fail_on_unchecked(rows: RowSearch) -> None:

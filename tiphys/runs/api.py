@@ -188,6 +188,27 @@ class Cluster:
         if rest:
             yield rest.decode(errors="replace")
 
+    def open_port_forward(self, pod: str, port: int) -> Any:
+        """Return a WebSocket to a port of a pod. See `tiphys.runs.port_forward`."""
+        from kubernetes.stream import ws_client
+        from websocket import WebSocketBadStatusException, WebSocketException
+
+        client: Any = ws_client  # The official Kubernetes client has no type hints for this module.
+        path = path_to("pods", self.namespace, f"{safe(pod, 'pod')}/portforward")
+        headers = self._connection.headers() | {"sec-websocket-protocol": "v4.channel.k8s.io"}
+        try:
+            url = client.get_websocket_url(f"{self.host}{path}?ports={port}")
+            return client.create_websocket(self._connection.settings, url, headers)
+        except WebSocketBadStatusException as error:
+            if error.status_code == 403:
+                raise Forbidden(
+                    f"not allowed (403) to forward a port to pod {pod}; ask for the verbs get and create on "
+                    f"pods/portforward in namespace {self.namespace}, or use another kubeconfig"
+                ) from error
+            raise _error_from_response(error.status_code, error.resp_body or b"", f"GET {path}") from error
+        except (WebSocketException, OSError) as error:
+            raise Unreachable(f"cannot forward a port to pod {pod} through {self.host}: {error}") from error
+
     def argo(self, resource: str) -> str:
         """Return the URL path of an Argo resource in this namespace."""
         return path_to(resource, self.namespace)

@@ -26,6 +26,7 @@ _SUBRESOURCES: dict[str, tuple[tuple[str, str, str, str, tuple[str, ...]], ...]]
         ("eviction", "policy", "v1", "Eviction", ("create",)),
         ("exec", "", "v1", "PodExecOptions", ("create", "get")),
         ("log", "", "v1", "Pod", ("get",)),
+        ("portforward", "", "v1", "PodPortForwardOptions", ("create", "get")),
     ),
     "namespaces": (("finalize", "", "v1", "Namespace", ("update",)),),
 }

@@ -39,7 +39,7 @@ class Target:
     Attributes:
         namespace: None for cluster-scoped resources and for lists across all namespaces.
         name: None for a collection.
-        subresource: One of status, scale, log, exec, eviction, binding or finalize, or None.
+        subresource: One of status, scale, log, exec, portforward, eviction, binding or finalize, or None.
     """
 
     kind: Kind

@@ -19,6 +19,7 @@ from tiphys.local.apiserver.exec import handle_exec
 from tiphys.local.apiserver.garbage_collector import GarbageCollector
 from tiphys.local.apiserver.lifecycle import NAMESPACES, Lifecycle
 from tiphys.local.apiserver.logs import handle_log
+from tiphys.local.apiserver.portforward import handle_port_forward
 from tiphys.local.apiserver.requests import LARGEST_BODY, Target, as_object, read_body, target_of
 from tiphys.local.apiserver.scale import handle_scale
 from tiphys.local.apiserver.store import Store, StoreBroken, dump
@@ -115,6 +116,8 @@ class Server:
             return await handle_log(request, target, self.store, self._settings.home)
         if kind is PODS and subresource == "exec":
             return await handle_exec(request, target, self.store, self._settings.home)
+        if kind is PODS and subresource == "portforward":
+            return await handle_port_forward(request, target, self.store)
         if kind is PODS and subresource == "eviction":
             return await handle_eviction(request, target, self.lifecycle)
         if kind is PODS and subresource == "binding":

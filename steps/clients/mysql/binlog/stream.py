@@ -13,7 +13,7 @@ from typing import Any
 
 from steps.clients.mysql.binlog.events import CHUNK_BYTES, BinlogReader
 from steps.clients.mysql.binlog.protocol import COM_BINLOG_DUMP_GTID, MAX_PACKET, dump_request
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.core.errors import Temporary
 
@@ -111,13 +111,18 @@ def follow(address: str, credentials: Credentials, known: GtidSet, wait: bool = 
 
     If `wait` is false, the stream raises `SourceLost` at the end of the binary log instead of waiting for more.
     """
+    with session(address, SERVER_PORT, credentials, timeout=SILENCE_SECONDS) as connection:
+        yield request_binlog(connection, known, wait)
+
+
+def request_binlog(connection: Connection, known: GtidSet, wait: bool = True) -> BinlogStream:
+    """Like `follow`, but on an open connection, which cannot be used for anything else afterwards."""
     request = dump_request(known)
     if not wait:
         request = bytes([request[0] | _DUMP_NON_BLOCK]) + request[1:]
-    with session(address, SERVER_PORT, credentials, timeout=SILENCE_SECONDS) as connection:
-        # Set each variable under its old name too, because servers before 8.0.26 use "master" and "slave".
-        # `binlog_checksum=NONE` affects only the first event. Later events keep the checksums of their log file.
-        settings = {"binlog_checksum": "'NONE'", "heartbeat_period": HEARTBEAT_NANOSECONDS}
-        variables = [f"@{role}_{name}={value}" for name, value in settings.items() for role in ("source", "master")]
-        query(connection, f"SET {', '.join(variables)}, @replica_uuid='{uuid.uuid4()}', @slave_uuid=@replica_uuid")
-        yield BinlogStream(connection.send_command(COM_BINLOG_DUMP_GTID, request))
+    # Set each variable under its old name too, because servers before 8.0.26 use "master" and "slave".
+    # `binlog_checksum=NONE` affects only the first event. Later events keep the checksums of their log file.
+    settings = {"binlog_checksum": "'NONE'", "heartbeat_period": HEARTBEAT_NANOSECONDS}
+    variables = [f"@{role}_{name}={value}" for name, value in settings.items() for role in ("source", "master")]
+    query(connection, f"SET {', '.join(variables)}, @replica_uuid='{uuid.uuid4()}', @slave_uuid=@replica_uuid")
+    return BinlogStream(connection.send_command(COM_BINLOG_DUMP_GTID, request))

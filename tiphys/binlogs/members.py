@@ -1,0 +1,134 @@
+"""Connects to a cluster's members through the Kubernetes API, to read their own binlogs."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Generator, Iterator
+from contextlib import closing, contextmanager
+from datetime import datetime, timedelta
+from functools import cached_property
+from typing import cast
+
+from steps.clients.mysql import tls
+from steps.clients.mysql.binlog.events import BinlogReader, Transaction
+from steps.clients.mysql.binlog.files import start_of_file
+from steps.clients.mysql.binlog.stream import request_binlog
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3.settings import CONFIG_MAP
+from steps.cluster.client import CLUSTER_LABEL, NO_REPLICA, Kube
+from steps.cluster.credentials import root_credentials
+from steps.cluster.resource import Cluster as InnoDBCluster
+from steps.cluster.topology import query_view
+from steps.core.errors import StepError
+from steps.core.timestamps import EPOCH
+from tiphys.runs.api import Cluster
+from tiphys.runs.errors import Forbidden, NotFound, ToolError
+from tiphys.runs.port_forward import LOOPBACK, forward
+
+CATCH_UP_SECONDS = 2
+_STATE_SQL = (
+    "SELECT @@global.gtid_executed, @@global.gtid_purged, TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))"
+)
+
+
+class Member:
+    """A server pod and its state at the time `now`, by its own clock. Methods raise ToolError."""
+
+    def __init__(self, api: Cluster, pod: str, credentials: Credentials) -> None:
+        self._api, self.pod, self._credentials = api, pod, credentials
+        with self.session() as connection:
+            view = query_view(connection)
+            executed, purged, microseconds = query(connection, _STATE_SQL)[0]
+        self.online = any(member.id == view.own_id and member.state == "ONLINE" for member in view.members)
+        self.primary = self.online and view.writable
+        self.executed, self.purged = GtidSet.parse(executed), GtidSet.parse(purged)
+        self.now = EPOCH + timedelta(microseconds=microseconds)
+
+    @contextmanager
+    def session(self) -> Iterator[Connection]:
+        try:
+            with (
+                forward(self._api, self.pod, SERVER_PORT) as port,
+                session(LOOPBACK, port, self._credentials, what=f"pod {self.pod}", timeout=10) as connection,
+            ):
+                yield connection
+        except StepError as error:
+            raise ToolError(f"cannot read the binlogs of {self.pod}: {error}") from error
+
+    def read(self, after: GtidSet, until: GtidSet) -> Generator[tuple[Transaction, BinlogReader], None, None]:
+        """Yield the transactions that are in `until` but not in `after`."""
+        missing = until - after
+        if not (remaining := len(missing)):
+            return
+        with self.session() as connection:
+            # The caller may stop reading for a long time, while it looks up a table definition.
+            query(connection, "SET net_write_timeout = 3600")
+            stream = request_binlog(connection, after, wait=False)
+            with stream.long_timeout():
+                for transaction in stream.reader.transactions():
+                    if transaction.gtid in missing:
+                        yield transaction, stream.reader
+                        if not (remaining := remaining - 1):
+                            return
+
+    def start_of_file(self, is_too_late: Callable[[GtidSet], bool]) -> GtidSet:
+        with self.session() as connection:
+            return start_of_file(connection, is_too_late)
+
+    def first_commit(self, after: GtidSet) -> datetime:
+        """Return the commit time of the first transaction that is not in `after`, or `now` if there is none."""
+        with closing(self.read(after, self.executed)) as transactions:
+            return next((transaction.committed for transaction, _ in transactions), self.now)
+
+    @cached_property
+    def begin(self) -> datetime:
+        """The time since which the binlogs are complete."""
+        return self.first_commit(self.purged) if self.purged else EPOCH
+
+    def catches_up(self, primary: Member) -> bool:
+        """Wait briefly for the transactions that the primary had, and return whether this member has them."""
+        with self.session() as connection:
+            wait = "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, %s)"
+            if query(connection, wait, [str(primary.executed), CATCH_UP_SECONDS])[0][0]:
+                return False
+        self.executed |= primary.executed
+        return True
+
+
+def online_members(api: Cluster, resource: InnoDBCluster) -> list[Member]:
+    """Return the ONLINE members that respond. Raise ToolError if there are none, or if a permission is missing."""
+    credentials, members, problems = _credentials(api, resource), [], []
+    for pod in api.list("pods", f"{CLUSTER_LABEL}={resource.name},component=mysqld,{NO_REPLICA}"):
+        try:
+            members.append(Member(api, pod["metadata"]["name"], credentials))
+        except Forbidden:
+            raise
+        except ToolError as error:
+            problems.append(error.message)
+    if not (online := [member for member in members if member.online]):
+        raise ToolError(problems[0] if problems else f"{resource.name} has no ONLINE member. Run check-cluster.")
+    return online
+
+
+def choose(members: list[Member], shortfall: Callable[[Member], float]) -> Member:
+    """Return the member whose binlogs lack the least. Prefer a secondary, unless it is behind the primary."""
+    primary = next((member for member in members if member.primary), None)
+    ranked = sorted(members, key=lambda member: (shortfall(member), member.primary, member.pod))
+    return next(member for member in ranked if primary is None or member is primary or member.catches_up(primary))
+
+
+def _credentials(api: Cluster, resource: InnoDBCluster) -> Credentials:
+    """Return the root account. As in a step, it requires a verified certificate if `mysql-tls-verify` is on."""
+    try:
+        setting = api.config_map(CONFIG_MAP).get(tls.SETTING, "")
+    except NotFound:
+        setting = ""
+    own = os.environ.get(tls.VARIABLE, "")
+    try:
+        os.environ[tls.VARIABLE] = own if tls.is_required() else setting
+        return root_credentials(cast(Kube, api), resource)
+    except StepError as error:
+        raise ToolError(str(error)) from error
+    finally:
+        os.environ[tls.VARIABLE] = own
