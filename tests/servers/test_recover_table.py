@@ -1,6 +1,7 @@
 """Tests of recover-table with a real archive, a second server as the scratch server, and real S3."""
 
 import itertools
+import json
 import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -17,6 +18,7 @@ from replace_help import at, definitions, die, leftovers
 from steps.backups.binlogs.impact.partial import narrowed
 from steps.backups.catalog.leases import active_leases
 from steps.backups.catalog.listing import read_catalog
+from steps.backups.dumps import ddl_writer
 from steps.backups.dumps.layout import backup_prefix
 from steps.backups.dumps.metadata import read_plan
 from steps.backups.dumps.source import S3Source
@@ -25,9 +27,13 @@ from steps.backups.loading.rows import Target
 from steps.backups.scratch.load import load_part
 from steps.backups.scratch.recovery import ScratchRecovery
 from steps.backups.swap.catalog import read_catalog as read_live_catalog
+from steps.backups.swap.displaced_tables import read_displaced
+from steps.backups.swap.old_rows import compare_old_tables
 from steps.clients.mysql.connection import query, session
+from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.inventory import server_time
 from steps.cluster.resource import Cluster
+from steps.cluster.restores.state import read_restores
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError
 from steps.runbooks.recover_table import step
 from steps.runbooks.recover_table.cleanup import settle
@@ -123,9 +129,9 @@ def set_global(server):
         sql(server, f"SET GLOBAL {name} = {value}")
 
 
-def test_preflight_holds_the_backup_unless_it_is_a_dry_run(shop, monkeypatch):
-    (mistake,) = shop.commit("DELETE FROM app.orders")
-    shop.catch_up()
+@pytest.fixture
+def preflight(shop, monkeypatch):
+    """A function that runs the preflight step against the live server."""
     kube = SimpleNamespace(
         namespace="tiphys",
         find=lambda *_: None,
@@ -135,9 +141,19 @@ def test_preflight_holds_the_backup_unless_it_is_a_dry_run(shop, monkeypatch):
     monkeypatch.setattr(step.client, "connect", lambda _: kube)
     monkeypatch.setattr(step, "find_primary", lambda *_: live(shop))
     monkeypatch.setattr(step.Bucket, "from_environment", lambda **_: shop.bucket)
+
+    def run(tables, mistake, replace=True, dry_run=True):
+        shop.catch_up()
+        target = (tables, None, None, str(mistake), None, "latest")
+        return step.recover_preflight.function("tiphys", shop.name, "run", *target, replace, dry_run)
+
+    return run
+
+
+def test_preflight_holds_the_backup_unless_it_is_a_dry_run(shop, preflight):
+    (mistake,) = shop.commit("DELETE FROM app.orders")
     for dry_run, readers in ((True, []), (False, ["run"])):
-        target = ("app.orders", None, None, str(mistake), None, "latest")
-        outputs = step.recover_preflight.function("tiphys", shop.name, "run", *target, False, dry_run)
+        outputs = preflight("app.orders", mistake, False, dry_run)
         leases, _ = active_leases(shop.bucket, server_time(shop.bucket))
         assert leases.get(Request.decode(outputs.request).backup, []) == readers
 
@@ -360,3 +376,155 @@ def test_replay_error_does_not_quote_row_values(shop, copy):
     with pytest.raises(StepError, match=r"rejected transaction \S+ \(error 1062\)") as error, redacted_errors():
         prepared(shop, copy, "app.audit", skip=mistake)
     assert "'2'" not in str(error.value)
+
+
+def statements(summary, label):
+    return re.findall(f"{label}: (.*);", summary)
+
+
+@pytest.mark.soak
+def test_non_ascii_table_returns_and_a_wildcard_does_not_replace_its_neighbor(shop, copy, preflight):
+    for name in ("订单", "用户", "a b#"):
+        shop.commit(f"CREATE TABLE app.`{name}` (id INT PRIMARY KEY)", f"INSERT INTO app.`{name}` VALUES (1)")
+    shop.back_up()
+    (mistake,) = shop.commit("DROP TABLE app.`订单`, app.`a b#`")
+    shop.commit("INSERT INTO app.`用户` VALUES (2)")
+    with pytest.raises(Refused, match="so app.用户 would be replaced"):
+        preflight("app.??", mistake)
+    assert "no live table is changed" in preflight("app.??", mistake, replace=False).plan
+    assert "app.* replaces 5 live tables, even if intact" in preflight("app.*", mistake).plan
+    deliver(shop, prepared(shop, copy, "app.订单", "app.`a b#`", before_gtid=mistake), replace=True)
+    assert sql(shop.primary, "TABLE app.`订单`") == sql(shop.primary, "TABLE app.`a b#`") == [(1,)]
+    assert sql(shop.primary, "TABLE app.`用户`") == [(1,), (2,)]
+
+
+def test_skip_is_refused_if_another_table_takes_the_name(shop, copy):
+    fill = ("CREATE TABLE app.new LIKE app.{0}", "INSERT INTO app.new TABLE app.{0}")
+    swap = ("RENAME TABLE app.{0} TO app.old, app.new TO app.{0}", "DROP TABLE app.old")
+    histories = {
+        "swapped": ("DELETE FROM app.{0} WHERE id = 1", *fill, *swap),
+        "emptied": ("TRUNCATE app.{0}", *fill, *swap),
+        "dropped": ("DELETE FROM app.{0}", *fill, "DROP TABLE app.{0}", "ALTER TABLE app.new RENAME app.{0}"),
+        "moved": ("UPDATE app.{0} SET v = 0", *fill, "DELETE FROM app.{0}", *swap),
+        "reloaded": ("DELETE FROM app.{0}", "DROP TABLE app.{0}", "CREATE TABLE app.{0} (id INT PRIMARY KEY)"),
+        "unaffected": ("DELETE FROM app.items", *fill, *swap),
+        "narrowed": ("ALTER TABLE app.{0} DROP v", *fill, *swap),
+    }
+    for name in histories:
+        shop.commit(
+            f"CREATE TABLE app.{name} (id INT PRIMARY KEY, v INT)", f"INSERT INTO app.{name} VALUES (1,1),(2,2)"
+        )
+    shop.back_up()
+    skip = GtidSet()
+    for name, (mistake, *later) in histories.items():
+        skip |= shop.commit(mistake.format(name))
+        shop.commit(*(each.format(name) for each in later))
+    affected = [name for name in histories if name != "unaffected"]
+    with pytest.raises(Refused) as error:
+        planned(shop, *(f"app.{name}" for name in histories), skip=skip)
+    assert re.findall(r"replaces app\.(\w+), which a skipped", str(error.value)) == affected
+    assert planned(shop, "app.unaffected", "app.items", skip=skip)
+    with pytest.raises(Refused, match="replaces app.swapped, which a skipped"):
+        recover_into(copy, shop, skip=skip)
+
+
+def test_plan_names_the_later_changes_to_the_definition(shop, preflight):
+    (mistake,) = shop.commit("DELETE FROM app.items")
+    shop.commit("CREATE TABLE app.new LIKE app.audit", "ALTER TABLE app.new ADD c INT")
+    swap, index, trigger, alter = shop.commit(
+        "RENAME TABLE app.audit TO app.old, app.new TO app.audit",
+        "CREATE INDEX note ON app.orders (note)",
+        "DROP TRIGGER app.noted",
+        "ALTER TABLE app.orders ALTER note SET DEFAULT 'x'",
+    )
+    assert preflight("app.audit,app.orders,app.items", mistake).plan.split("\n  ")[-3:] == [
+        "app.audit loses these columns: `c`",
+        f"app.audit loses the effect of RENAME TABLE ({swap})",
+        f"app.orders loses the effect of CREATE INDEX ({index}), DROP TRIGGER ({trigger}), ALTER TABLE ({alter})",
+    ]
+
+
+@pytest.mark.soak
+def test_printed_statements_compare_and_merge_exactly(shop, copy):
+    shop.commit(
+        "CREATE TABLE app.cust (id INT PRIMARY KEY, name VARCHAR(30), tier INT INVISIBLE, f FLOAT)",
+        "INSERT INTO app.cust (id, name, tier, f) VALUES (1,'Zoë',1,0), (2,'Ann',1,0), (3,'x',1,0), (4,'y',1,16777216)",
+        "CREATE TABLE app.tru (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(9))",
+        "INSERT INTO app.tru VALUES (1, 'old1'), (2, 'old2')",
+        "CREATE TABLE app.z (id INT AUTO_INCREMENT PRIMARY KEY, v INT, g INT AS (v + 1), j JSON, p POINT)",
+        "INSERT INTO app.z (id, v) VALUES (1, 0), (2, 2)",
+        "UPDATE app.z SET id = v, j = '[1]', p = POINT(1, 2)",
+        "CREATE TABLE app.ord (id VARCHAR(9) PRIMARY KEY, note VARCHAR(9), n INT) COLLATE utf8mb4_unicode_ci",
+        "INSERT INTO app.ord VALUES ('a', 'é', 1), ('b', 'é', 2)",
+        "CREATE TABLE app.req (id INT PRIMARY KEY, gone INT)",
+    )
+    (mistake,) = shop.commit("UPDATE app.cust SET name = ELT(id, 'Zoe', 'ANN', name, name), tier = id <> 3")
+    shop.commit(
+        "UPDATE app.cust SET f = 16777218 WHERE id = 4",
+        "TRUNCATE app.tru",
+        "INSERT INTO app.tru VALUES (1, 'new1')",
+        "DELETE FROM app.z WHERE id = 0",
+        "DELETE FROM app.ord WHERE id = 'a'",
+        "ALTER TABLE app.ord CHANGE note remark VARCHAR(9) CHARSET latin1, ADD c INT FIRST, MODIFY n DECIMAL(5, 2),"
+        " MODIFY id VARCHAR(9) COLLATE utf8mb4_0900_ai_ci",
+        "ALTER TABLE app.req DROP gone, ADD must INT NOT NULL",
+        "DELETE FROM app.customers",
+        "DELETE FROM app.audit",
+    )
+    names = ("cust", "tru", "z", "ord", "req", "items", "orders", "customers")
+    summary = deliver(shop, prepared(shop, copy, *(f"app.{name}" for name in names), before_gtid=mistake)).summary
+    shop.commit(*statements(summary, "merge missing rows"))
+    left = [row for each in statements(summary, "compare") for row in sql(shop.primary, each)]
+    assert [row[:3] for row in left] == [(1, "Zoë", 1), (2, "Ann", 1), (3, "x", 1), (4, "y", 1), (1, "old1")]
+    assert sql(shop.primary, "SELECT id FROM app.z") == [(0,), (2,)]
+    assert sql(shop.primary, "TABLE app.ord") == [(None, "a", "é", 1), (None, "b", "é", 2)]
+    assert sql(shop.primary, "TABLE app.items") == [(1, 1)]
+    assert "cannot bring back 1 row" in summary and "no default: `must`" in summary and "column: `gone`" in summary
+    assert "DROP SCHEMA" not in summary
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("replace", [False, True])
+def test_printed_drop_removes_schemas_that_refer_to_each_other(shop, copy, replace):
+    shop.commit("CREATE SCHEMA crm", "CREATE TABLE crm.t (id INT PRIMARY KEY REFERENCES app.customers (id))")
+    before = sql(shop.primary, "SHOW SCHEMAS LIKE '%\\_\\_%'")
+    summary = deliver(shop, prepared(shop, copy, "app", "crm"), replace).summary
+    shop.commit(*statement(summary, "when done").split("; "))
+    assert sql(shop.primary, "SHOW SCHEMAS LIKE '%\\_\\_%'") == before
+
+
+@pytest.mark.soak
+def test_queries_of_a_swap_return_the_old_values_and_the_orphans(shop, copy, capsys):
+    (mistake,) = shop.commit("ALTER TABLE app.orders ADD hidden INT DEFAULT 7 INVISIBLE")
+    shop.commit("INSERT INTO app.orders VALUES (3, 1, 'c')", "INSERT INTO app.items VALUES (2, 3)")
+    with pytest.raises(Incomplete) as error:
+        deliver(shop, prepared(shop, copy, "app.orders", before_gtid=mistake), replace=True)
+    summary = error.value.outputs.summary
+    assert sql(shop.primary, statement(summary, "list those rows")) == [(3, 1, "c", 7)]
+    assert sql(shop.primary, statement(summary, "without a parent")) == [(2, 3)]
+    assert "DROP SCHEMA" not in summary
+    # `restore replace=true` logs the same event for orphans, and compares the old tables with this function.
+    with live(shop).session() as connection:
+        compare_old_tables(connection, read_displaced(connection, read_restores(connection)[0]))
+    lines = [json.loads(line) for line in "".join(capsys.readouterr()).splitlines() if '"query"' in line]
+    assert {line["event"]: sql(shop.primary, line["query"]) for line in lines} == {
+        "rows-only-in-old-table": [(1, 1, "a", 7), (2, 2, "b", 7), (3, 1, "c", 7)],
+        "rows-without-parent": [(2, 3)],
+    }
+
+
+@pytest.mark.soak
+def test_enum_with_emoji_is_reported_by_the_plan(shop, copy, preflight):
+    shop.commit("CREATE TABLE app.older (id INT PRIMARY KEY, mood ENUM('ok', '😀'))")
+    shop.back_up()
+    shop.commit("CREATE TABLE app.newer (id INT PRIMARY KEY, mood ENUM('ok', '😀'))")
+    shop.commit("INSERT INTO app.newer VALUES (1, '😀')")
+    (mistake,) = shop.commit("DELETE FROM app.items")
+    with pytest.raises(Refused, match=r"ENUM or SET app\.newer\.mood\. Use restore"):
+        preflight("app.newer", mistake)
+    assert "check the values of app.older.mood" in preflight("app.older", mistake).plan
+    # With a physical backup, the value is found only when the table is dumped.
+    with pytest.raises(StepError, match=r"restored\. Use restore"), redacted_errors(), live(shop).session() as reader:
+        ddl_writer.table(reader, ddl_writer.Header("", ""), "app", "newer")
+    assert recover_into(copy, shop, before_gtid=mistake).verdict == "complete"
+    assert sql(copy, "TABLE app.newer") == [(1, "😀")]

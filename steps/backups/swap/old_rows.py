@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from steps.backups.loading.missing import MOST_NAMES
+from steps.backups.swap.column_pairs import Column, Pair, read_pairs
 from steps.backups.swap.displaced_tables import DisplacedTables, Move
 from steps.backups.swap.staging import ForeignKey, Name, qualified
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
@@ -55,31 +56,51 @@ def _compare(connection: Connection, old: Name, new: Name) -> tuple[str, str]:
         reason = "not compared, because the tables have no common primary key"
     else:
         try:
-            return _compare_by_key(connection, old, new, key, [c for c in old_columns if c in new_columns], integers)
+            return _compare_by_key(connection, old, new, key, old_columns, integers)
         except mysql.connector.Error as error:
             if not refuses_statement(error):
                 raise
             reason = f"not compared ({error})"
     count = int(query(connection, f"SELECT COUNT(*) FROM {qualified(old)}")[0][0])
-    return f"{_rows(count)} {reason}" if count else "", f"SELECT * FROM {qualified(old)}"
+    return f"{_rows(count)} {reason}" if count else "", f"SELECT {', '.join(old_columns)} FROM {qualified(old)}"
 
 
-def comparison_sql(old: Name, new: Name, key: list[str], common: list[str]) -> tuple[str, str, str]:
+def comparison_sql(
+    old: Name, new: Name, key: list[str], common: list[str], pairs: Mapping[str, Pair] | None = None
+) -> tuple[str, str, str]:
     """Return the SQL fragments that compare an old table with a new one.
 
     They are a FROM clause that joins the tables, a condition for rows that are missing from the new table, and a
-    condition for rows that are equal in both.
+    condition for rows that are equal in both. Without `pairs`, each column has the same name and type in both tables.
     """
-    joined = f"FROM {qualified(old)} o LEFT JOIN {qualified(new)} n USING ({', '.join(key)})"
-    # Compare bytes, because a case-insensitive collation would hide a change of case.
-    same = " AND ".join(f"CAST(o.{column} AS BINARY) <=> CAST(n.{column} AS BINARY)" for column in common)
-    return joined, f"n.{key[0]} IS NULL", same
+    pairs = pairs or {name: Pair(Column(name), Column(name)) for name in (*key, *common)}
+    joined = f"FROM {qualified(old)} o LEFT JOIN {qualified(new)} n ON {' AND '.join(pairs[c].joined for c in key)}"
+    return joined, f"n.{pairs[key[0]].new.name} IS NULL", " AND ".join(pairs[name].same for name in common)
+
+
+def listing_sql(columns: Sequence[str], joined: str, same: str) -> str:
+    """Return a query for the old rows that differ. It names the columns, because `*` omits invisible ones."""
+    return f"SELECT {', '.join(f'o.{name}' for name in columns)} {joined} WHERE NOT ({same})"
+
+
+def count_differences(connection: Connection, joined: str, absent: str, same: str) -> tuple[int, ...] | str:
+    """Count all old rows, the missing ones and the changed ones. If the server cannot, return a message instead."""
+    import mysql.connector
+
+    try:
+        counts = query(connection, f"SELECT COUNT(*), SUM({absent}), SUM(NOT ({absent} OR {same})) {joined}")[0]
+    except mysql.connector.Error as error:
+        if not refuses_statement(error):
+            raise
+        return f"not compared (error {error.errno})"
+    return tuple(int(count or 0) for count in counts)
 
 
 def _compare_by_key(
-    connection: Connection, old: Name, new: Name, key: list[str], common: list[str], integers: set[str]
+    connection: Connection, old: Name, new: Name, key: list[str], columns: list[str], integers: set[str]
 ) -> tuple[str, str]:
-    joined, absent, same = comparison_sql(old, new, key, common)
+    pairs = read_pairs(connection, old, new)
+    joined, absent, same = comparison_sql(old, new, key, list(pairs), pairs)
     # Show key values only if they are integers, because keys of other types may contain confidential data.
     shown = f"IF({absent}, o.{key[0]}, NULL)" if len(key) == 1 and key[0] in integers else "NULL"
     only, changed, first, last = query(
@@ -91,7 +112,9 @@ def _compare_by_key(
         parts.append(f"{_rows(int(only))} only in this table{span}")
     if changed:
         parts.append(f"{_rows(int(changed))} with different values")
-    return ", ".join(parts), f"SELECT o.* {joined} WHERE NOT ({same})"
+    if unshared := [name for name in columns if name not in pairs]:
+        parts.append(f"columns only in this table ({', '.join(unshared)})")
+    return ", ".join(parts), listing_sql(columns, joined, "FALSE" if unshared else same)
 
 
 def read_columns(connection: Connection, table: Name) -> tuple[list[str], list[str], set[str]]:

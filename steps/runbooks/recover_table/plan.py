@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import secrets
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -26,6 +27,7 @@ from steps.core.errors import BadParameters, Refused
 from steps.core.report.text import join_names
 from steps.runbooks.recover_table.request import Request
 
+EMOJI_ADVICE = "Use restore with create=true and the same target, and copy the table from the new cluster"
 _ACTIONS = {"CASCADE": "CASCADE", "SET": "SET NULL"}
 
 
@@ -40,6 +42,17 @@ def plan_tables(
     in_use: Collection[Attached] = (),
     live: Collection[tuple[str, str]] = (),
 ) -> Request:
+    """Return only the request of `analyze_tables`."""
+    return analyze_tables(plan, dump, patterns, in_use, live)[0]
+
+
+def analyze_tables(
+    plan: RecoveryPlan,
+    dump: RestorePlan,
+    patterns: Sequence[str],
+    in_use: Collection[Attached],
+    live: Collection[tuple[str, str]],
+) -> tuple[Request, Script]:
     """Resolve the table patterns as of the recovery target, and find the other tables that the replay needs.
 
     Args:
@@ -57,6 +70,9 @@ def plan_tables(
     _refuse_ambiguous_patterns(matches, live)
     tables = {name for names in matches.values() for name in names}
     _refuse_taken_names(everything, tables, in_use)
+    if columns := columns_with_label(everything, tables, r"[\U00010000-\U0010ffff]"):
+        reason = f"a dump cannot copy the emoji or other characters beyond U+FFFF in the ENUM or SET {columns}"
+        raise Refused.because([f"{reason}. {EMOJI_ADVICE}"])
     only = frozenset(tables)
     while (script := analyze(replace(plan, only=only), keyring, copy, dump)).lacking:
         only |= script.lacking
@@ -64,7 +80,7 @@ def plan_tables(
     if keyless := [table.name for table in narrowed(dump, only).tables if table.data_bytes and not table.shape.has_key]:
         reason = f"Group Replication rejects the rows of tables without a primary key: {join_names(keyless)}"
         raise Refused.because([f"{reason}. Use restore with invisible-key=true"])
-    return Request(
+    request = Request(
         id=secrets.token_hex(4),
         backup=plan.backup.name,
         gtids=str(plan.gtids),
@@ -73,6 +89,7 @@ def plan_tables(
         needed=tuple(sorted(only - tables)),
         child_keys=tuple(_child_keys(everything.definitions, tables)),
     )
+    return request, script
 
 
 def defer_tables(plan: RecoveryPlan, patterns: Sequence[str]) -> Request:
@@ -138,6 +155,13 @@ def _refuse_taken_names(script: Script, tables: set[Name], in_use: Collection[At
     if names := join_names([f"{item.kind} {item.name} of {'.'.join(item.table)}" for item in taken]):
         reason = f"the recovered tables need names that must be unique in a schema and are in use: {names}"
         raise Refused.because([f"{reason}. Rename or drop those objects, or recover without replace"])
+
+
+def columns_with_label(script: Script, tables: Collection[Name], pattern: str) -> str:
+    """List the ENUM and SET columns of `tables` that have a value in which a regular expression is found."""
+    definitions = {table: script.definitions.get(table) or Definition() for table in sorted(tables)}
+    columns = ((table, column) for table, definition in definitions.items() for column in definition.columns)
+    return join_names([f"{table}.{each.name}" for table, each in columns if re.search(pattern, "".join(each.labels))])
 
 
 def _refuse_conflicts(script: Script) -> None:

@@ -2,25 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
+from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.dumps.metadata import RestorePlan, TablePlan
 from steps.backups.swap import children as swap_children
 from steps.backups.swap import old_rows
+from steps.backups.swap.column_pairs import read_pairs
 from steps.backups.swap.constraints import planned_constraints
 from steps.backups.swap.displaced_tables import read_displaced
-from steps.backups.swap.staging import Name, live_name, qualified
-from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
+from steps.backups.swap.staging import live_name
+from steps.clients.mysql.connection import Connection, quoted
+from steps.clients.mysql.name_pattern import NamePattern
+from steps.clients.mysql.tokens import Name
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import read_restores
 from steps.core.report.text import counted, join_names
+from steps.runbooks.recover_table.merge import describe_merge, live_column_names, parents_first
 from steps.runbooks.recover_table.request import Request
 
 MAX_TABLES = 20
 """Number of tables that a plan or a summary describes in detail."""
 
 
-def describe_plan(request: Request, load: RestorePlan, transactions: int, live: Collection[Name], replace: bool) -> str:
+def describe_plan(
+    request: Request,
+    load: RestorePlan,
+    transactions: int,
+    live: Collection[tuple[str, str]],
+    replace: bool,
+    warnings: Sequence[str] = (),
+) -> str:
     """Describe the plan as text. `load` is the part of the backup to load, and `live` lists the existing tables."""
     rows = sum(table.rows or 0 for table in load.tables)
     lines = [
@@ -34,10 +46,21 @@ def describe_plan(request: Request, load: RestorePlan, transactions: int, live: 
         lines.append(f"copy the tables to {', '.join(request.side_schemas.values())}; no live table is changed")
     for table in request.tables[:MAX_TABLES] if replace else ():
         if table in live:
-            lines.append(f"replace {table}; later changes remain only in the old table, which is kept")
+            lines.append(f"replace {table}; later changes to rows and definition remain only in the old, kept table")
         else:
             lines.append(f"create {table}, which does not exist now, with its triggers and foreign keys")
-    return "\n  ".join(lines)
+    return "\n  ".join([*lines, *warnings[: 3 * MAX_TABLES], *["and more"] * (len(warnings) > 3 * MAX_TABLES)])
+
+
+def describe_patterns(patterns: Sequence[str], replaced: Sequence[Name]) -> list[str]:
+    """Warn about the live tables that are replaced because a wildcard or a schema name matches them."""
+    lines = []
+    for pattern in (NamePattern(text.lower()) for text in patterns):
+        names = [name for name in replaced if name.matches(pattern)]
+        if names and (pattern.wildcards or pattern.has_schema(names[0].schema.lower())):
+            count, listed = counted(len(names), "live table"), join_names(list(map(str, names)))
+            lines.append(f"{pattern.text} replaces {count}, even if intact: {listed}")
+    return lines
 
 
 def describe_deferred_plan(request: Request, transactions: int, replace: bool) -> str:
@@ -46,36 +69,42 @@ def describe_deferred_plan(request: Request, transactions: int, replace: bool) -
         f"recover the tables that match {join_names(list(request.patterns))} as of {request.point}",
         f"restore all of the physical backup {request.backup} on a scratch server, and check the names there",
         f"replay up to {counted(transactions, 'transaction')}",
-        "replace or create those tables; later changes remain only in the old tables, which are kept"
+        "replace or create all of them; later changes to rows and definitions remain only in the old, kept tables"
         if replace
         else "copy the tables to side schemas; no live table is changed",
     ]
     return "\n  ".join(lines)
 
 
-def describe_side_schemas(connection: Connection, request: Request, plan: RestorePlan) -> str:
+def describe_side_schemas(
+    connection: Connection, request: Request, plan: RestorePlan, recovery: RecoveryPlan | None = None
+) -> str:
     """Summarize a recovery that put the tables into new schemas instead of replacing the live tables.
 
-    The summary includes the SQL to compare, merge and drop the recovered tables.
+    The summary includes the SQL to compare, merge and drop the recovered tables. With `recovery`, it follows
+    columns that were renamed after the target.
     """
     live = read_existing_objects(connection).tables
     lines = [f"recovered {counted(len(plan.tables), 'table')} as of {request.point}; no live table was changed"]
-    for table in plan.tables[:MAX_TABLES]:
-        name = live_name(table)
-        side = request.side_schemas[name[0]], name[1]
+    later = live_column_names(connection, plan, recovery) if recovery else {}
+    mergeable = 0
+    for table in parents_first(plan)[:MAX_TABLES]:
+        name = Name(*live_name(table))
+        side = Name(request.side_schemas[name.schema], name.table)
         lines.append(f"{'.'.join(side)}: {counted(table.rows or 0, 'row')}, checksums verified")
         if name not in live:
             lines.append(f"{table.name} does not exist; replace=true restores it with its triggers and foreign keys")
             continue
-        lines.append(f"compare: TABLE {qualified(side)} EXCEPT TABLE {qualified(name)};")
-        if key := ", ".join(map(quoted, table.meta.key)):
-            columns = ", ".join(map(quoted, table.meta.columns))
-            lines.append(
-                f"merge missing rows: INSERT INTO {qualified(name)} ({columns}) SELECT {columns} FROM {qualified(side)}"
-                f" WHERE ({key}) NOT IN (SELECT {key} FROM {qualified(name)});"
-            )
+        described, complete = describe_merge(connection, side, name, later.get(name, {}))
+        lines += described
+        mergeable += complete
     lines += _more(plan)
-    lines.append(f"drop when done: {_drop_sql(request.side_schemas.values())}")
+    schemas = list(request.side_schemas.values())
+    if mergeable < len(plan.tables):
+        lines.append(f"keep {join_names(schemas)} until you have copied the values that no merge above brings back")
+    else:
+        lines.append("after the merge, run each compare again, and continue only if it returns no rows")
+        lines.append(f"drop when done: {_drop_sql(schemas)}")
     return "\n  ".join(lines)
 
 
@@ -85,12 +114,15 @@ def describe_swap(connection: Connection, request: Request, plan: RestorePlan, w
     aside = read_displaced(connection, state)
     replaced = {(move.schema, move.name) for move in aside.of("table")}
     lines = [f"recovered {counted(len(plan.tables), 'table')} as of {request.point}"]
+    redundant = 0
     for table in plan.tables[:MAX_TABLES]:
         name = live_name(table)
         action = "replaced" if name in replaced else "created"
         lines.append(f"{table.name}: {action} with {counted(table.rows or 0, 'row')}, checksums verified")
         if name in replaced:
-            lines += _differences(connection, (aside.schemas[name[0]], name[1]), table)
+            described, differs = _differences(connection, Name(aside.schemas[name[0]], name[1]), table)
+            lines += described
+            redundant += not differs
     lines += _more(plan)
     keys = [swap_children.ChildKey(child, key) for child, own in planned_constraints(plan)[1].items() for key in own]
     violated = []
@@ -100,34 +132,34 @@ def describe_swap(connection: Connection, request: Request, plan: RestorePlan, w
             count = counted(rows, "row") if isinstance(rows, int) else "an unknown number of rows"
             violated.append(f"foreign key {item} has {count} without a parent")
             lines += [f"{violated[-1]}: {sql};"] * (len(violated) <= MAX_TABLES)
-    if aside.schemas:
+    if redundant < len(replaced):
+        kept = join_names(list(aside.schemas.values()))
+        lines.append(f"keep {kept} until you have copied the later changes that you need; no other table has them")
+    elif aside.schemas:
         lines.append(f"drop the old tables when done: {_drop_sql(aside.schemas.values())}")
     return "\n  ".join(lines), violated
 
 
-def _differences(connection: Connection, old: Name, table: TablePlan) -> list[str]:
-    import mysql.connector
-
+def _differences(connection: Connection, old: Name, table: TablePlan) -> tuple[list[str], bool]:
+    """Return the summary's lines for an old table, and whether it may have values that the new table lacks."""
     new, title = live_name(table), f"old table {'.'.join(old)}"
     old_columns, key, _ = old_rows.read_columns(connection, old)
     new_columns, new_key, _ = old_rows.read_columns(connection, new)
     if not key or set(key) != set(new_key):
-        return [f"{title}: not compared, because the tables have no common primary key"]
-    joined, absent, same = old_rows.comparison_sql(old, new, key, [each for each in old_columns if each in new_columns])
-    try:
-        counts = query(connection, f"SELECT COUNT(*), SUM({absent}), SUM(NOT ({absent} OR {same})) {joined}")[0]
-    except mysql.connector.Error as error:
-        if not refuses_statement(error):
-            raise
-        return [f"{title}: not compared (error {error.errno})"]
-    total, only, changed = (int(count or 0) for count in counts)
+        return [f"{title}: not compared, because the tables have no common primary key"], True
+    pairs = read_pairs(connection, old, new)
+    joined, absent, same = old_rows.comparison_sql(old, new, key, list(pairs), pairs)
+    counts = old_rows.count_differences(connection, joined, absent, same)
+    if isinstance(counts, str):
+        return [f"{title}: {counts}"], True
+    total, only, changed = counts
     back = max(0, (table.rows or 0) - (total - only))
     lines = [f"{title}: lacks {counted(back, 'recovered row')}, has {only:,} more, and {changed:,} with other values"]
     if unshared := sorted(set(old_columns) ^ set(new_columns)):
         lines.append(f"columns in only one of them, not compared: {join_names(unshared)}")
     if only or changed:
-        lines.append(f"list those rows: SELECT o.* {joined} WHERE NOT ({same});")
-    return lines
+        lines.append(f"list those rows: {old_rows.listing_sql(old_columns, joined, same)};")
+    return lines, bool(only or changed) or len(pairs) < len(old_columns)
 
 
 def _more(plan: RestorePlan) -> list[str]:
@@ -136,4 +168,6 @@ def _more(plan: RestorePlan) -> list[str]:
 
 
 def _drop_sql(schemas: Collection[str]) -> str:
-    return " ".join(f"DROP SCHEMA {quoted(schema)};" for schema in schemas)
+    sql = " ".join(f"DROP SCHEMA {quoted(schema)};" for schema in schemas)
+    # A foreign key from one of the schemas to another would make DROP SCHEMA fail.
+    return f"SET foreign_key_checks = 0; {sql} SET foreign_key_checks = 1;" if len(schemas) > 1 else sql

@@ -51,7 +51,15 @@ from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import poll
 from steps.core.termination import fail_on_sigterm
 from steps.runbooks.recover_table import report
-from steps.runbooks.recover_table.plan import defer_tables, plan_tables
+from steps.runbooks.recover_table.losses import lost_columns, lost_statements
+from steps.runbooks.recover_table.plan import (
+    EMOJI_ADVICE,
+    analyze_tables,
+    columns_with_label,
+    defer_tables,
+    folds_case,
+    plan_tables,
+)
 from steps.runbooks.recover_table.request import ENCODED, NAME, Request
 from steps.runbooks.recover_table.transfer import TemporaryDump, Transfer
 
@@ -139,9 +147,15 @@ def recover_preflight(
             plan = report.describe_deferred_plan(request, len(recovery.gtids), replace)
         else:
             dump = read_plan(S3Source(bucket, backup_prefix(recovery.backup.name)))
-            request = plan_tables(recovery, dump, patterns, *_in_use(kube, cluster, replace))
+            request, script = analyze_tables(recovery, dump, patterns, *_in_use(kube, cluster, replace))
+            existing = [name for name in request.tables if replace and name in live.tables]
+            with find_primary(kube, cluster).session() as connection:
+                warnings = report.describe_patterns(patterns, existing) + lost_columns(connection, script, existing)
+            warnings += lost_statements(recovery, script, existing, folds_case(dump))
+            if columns := columns_with_label(script, request.tables, r"\?"):
+                warnings.append(f"check the values of {columns}: a backup stores an emoji in an ENUM or SET as ?")
             load = narrowed(dump, request.applied_to(recovery).only)
-            plan = report.describe_plan(request, load, len(recovery.gtids), live.tables, replace)
+            plan = report.describe_plan(request, load, len(recovery.gtids), live.tables, replace, warnings)
         if not dry_run:
             _hold(bucket, recovery.backup.name, workflow)
     log("plan-made", plan=plan, dry_run=dry_run)
@@ -198,7 +212,7 @@ def conclude(live: Target, transfer: Transfer, restored: RestoreOutputs, replace
         if replace:
             summary, violated = report.describe_swap(connection, request, plan, transfer.dump.workflow)
         else:
-            summary, violated = report.describe_side_schemas(connection, request, plan), []
+            summary, violated = report.describe_side_schemas(connection, request, plan, transfer.plan), []
     schema = restored.aside if replace else ",".join(request.side_schemas.values())
     summary = "\n  ".join([summary, *problems])
     problems += violated[: report.MAX_TABLES]
@@ -352,11 +366,12 @@ def redacted_errors() -> Iterator[None]:
 
 
 def _redacted_message(error: StepError) -> str:
-    """Return an error's message without row values, and without the advice to set restore's `accept-missing`."""
+    """Return an error's message without row values, and without advice to set `accept-missing` or `exclude`."""
     message, cause = str(error), error.__cause__
     if isinstance(cause, StepError) and message.startswith(str(cause)):
         # `without_row_values` cuts a message short, so handle an appended sentence ("Nothing was replaced") separately.
         return _redacted_message(cause) + without_row_values(message.removeprefix(str(cause)))
+    message = re.sub(r"Rename the value, or set exclude=.*", f"{EMOJI_ADVICE}.", message)
     message, lists_rejected_objects = re.subn(r", or set accept-missing=true.*? be missing\.", ".", message)
     # `refuse_incomplete` has already redacted each entry of that list, and a second pass would keep only the first.
     return message if lists_rejected_objects else without_row_values(message)

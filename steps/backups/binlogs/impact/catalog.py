@@ -44,6 +44,7 @@ class Table:
         cause: The reason why the table differs from the source in ways that the user did not request.
         replaces: Whether the table took the name of a table that still exists in the copy.
         triggers: The lowercase names of its triggers in the copy.
+        diverged: Whether its rows have ever differed from the source's, even if `rows` no longer shows that.
     """
 
     origin: object
@@ -61,6 +62,12 @@ class Table:
     cause: Cause | None = None
     replaces: bool = False
     triggers: set[str] = field(default_factory=set)
+    diverged: bool = False
+
+    @property
+    def has_differed(self) -> bool:
+        """Whether a skipped transaction has affected its rows or its definition."""
+        return bool(self.diverged or self.rows or self.skipped_names)
 
     def conflict(self, gtid: Gtid, reason: str) -> None:
         """Record that a transaction cannot be applied as it ran on the source.
@@ -118,6 +125,8 @@ class Catalog:
         self.version = 0
         self._expected: list[tuple[Name, Table]] = []
         """Tables that a skipped statement dropped or renamed. They are expected to remain in the restored copy."""
+        self._previous: dict[Name, Table] = {}
+        """The table that last gave up each name on the source."""
         self._selection = Selection(exclude=exclude)
         self._children: tuple[int, dict[Name, list[tuple[Table, ForeignKey]]]] = (-1, {})
 
@@ -146,7 +155,27 @@ class Catalog:
         table = self.source.pop(name, None)
         if table and step.skipped:
             self._expected.append((name, table))
+        if table:
+            self._previous[name] = table
         return table
+
+    def check_successor(self, step: Step, name: Name, table: Table) -> None:
+        """Record a conflict if `table` takes the name of a table that a skipped transaction changed.
+
+        An online schema change or a reload fills the new table from the old one, so the skip has no effect on it. The
+        binary log does not show where rows were read from, and an empty table can be the copy of an emptied one.
+        """
+        old = self._previous.get(name)
+        if old and old is not table and not table.is_view and old.has_differed:
+            if not table.has_differed:
+                # The new table's working name may be used again for the copy of an unrelated table.
+                self._previous = {each: other for each, other in self._previous.items() if other is not table}
+            table.diverged = True
+            table.conflict(
+                step.gtid,
+                f"replaces {name}, which a skipped transaction changed, with another table, as an online schema change "
+                "does; rows that were copied to it still have the skipped change",
+            )
 
     def follows(self, name: Name) -> bool:
         """Return whether a source table has the same name in the restored copy and still receives changes there."""

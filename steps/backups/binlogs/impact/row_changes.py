@@ -72,6 +72,7 @@ class RowChanges:
         name, kind = Name(layout.schema, layout.table), ROW_EVENTS[event.type]
         if (table := self._catalog.source.get(name)) is None:
             return
+        table.diverged |= step.skipped
         hidden_cascades = kind != "insert" and not flags_of(event) & CASCADES_LOGGED
         if route.misfit and not step.skipped:
             self._omit_event(step, name, table, route.misfit)

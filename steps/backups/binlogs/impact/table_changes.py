@@ -25,6 +25,7 @@ def truncate(catalog: Catalog, step: Step, statement: Statement) -> Rewrite | No
     elif not catalog.follows(name):
         return _omit(catalog, step, name, "truncates it")
     else:
+        table.diverged |= bool(table.rows)
         table.rows, table.next_id, table.ordered = RowDifferences(), 1, True
     return None
 

@@ -120,6 +120,7 @@ def rename(catalog: Catalog, step: Step, old: Name, new: Name, *, possible: bool
         catalog.copy[new] = catalog.copy.pop(old)
         for child, _ in catalog.children(old):
             _rename_parent(child, old, new)
+        catalog.check_successor(step, new, table)
         catalog.version += 1
         return True
     for child, _ in catalog.children(old) if not present else ():
@@ -158,6 +159,7 @@ def _add_table(catalog: Catalog, step: Step, name: Name, table: Table, wanted: b
         table.freeze(step.gtid, f"creates it, but {problem}")
         return OMIT
     catalog.copy[name] = table
+    catalog.check_successor(step, name, table)
     return None
 
 
