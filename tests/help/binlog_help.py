@@ -52,8 +52,8 @@ def sql(server, *statements):
 class Archived:
     """The servers of one group (primary first), treated as a cluster with a unique name and its own archive."""
 
-    def __init__(self, servers, bucket):
-        self.primary, self.bucket, self.name = servers[0], bucket, f"c{uuid.uuid4().hex[:8]}"
+    def __init__(self, servers, bucket, name=""):
+        self.primary, self.bucket, self.name = servers[0], bucket, name or f"c{uuid.uuid4().hex[:8]}"
         self.addresses = {f"{self.name}-{number}": server.address for number, server in enumerate(servers)}
         self.account = account_for(ROOT, "uid")
         with plain_session(self.primary) as connection:

@@ -8,6 +8,7 @@ from typing import Any
 from rich.cells import cell_len, chop_cells
 
 from steps.backups.binlogs.archive.documents import iso
+from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.tokens import Name
 from steps.core.report.text import counted
 from tiphys.binlogs.cells import Bare, Value
@@ -57,7 +58,7 @@ def show_lines(summary: Summary, search: RowSearch) -> Iterator[str]:
     for row in search.rows:
         yield ""
         yield from _row_lines(row)
-    notes = [_names_note(name, layout) for name, layout in _layouts(search).items()]
+    notes = [_names_note(name, layout, summary.history == LIVE_HISTORY) for name, layout in _layouts(search).items()]
     if hidden := search.matched - len(search.rows):
         notes.insert(0, f"Not shown: {counted(hidden, 'row')}. Use a higher --limit, or --table and --key.")
     if not search.matched and any(summary.changes.values()):
@@ -75,14 +76,15 @@ def _layouts(search: RowSearch) -> dict[Name, Layout]:
     return {row.change.name: row.layout for row in search.rows}
 
 
-def _names_note(name: Name, layout: Layout) -> str:
+def _names_note(name: Name, layout: Layout, is_live: bool = False) -> str:
     unlabelled = any(field.code in (ENUM, SET) and not field.labels for field in layout.fields)
     numbers = " ENUM and SET values are shown as numbers." if unlabelled else ""
     if layout.source:
         return f"The column names of {name} are from {layout.source}.{numbers}"
+    advice = "" if is_live else " If the table is unchanged, forward a port to MySQL and add --mysql HOST:PORT."
     return (
-        f"The column names of {name} are unknown: {layout.problem}.{numbers} If the table is unchanged, forward a port "
-        "to MySQL and add --mysql HOST:PORT. To log the names in future, set binlog_row_metadata=FULL."
+        f"The column names of {name} are unknown: {layout.problem}.{numbers}{advice} "
+        "To log the names in future, set binlog_row_metadata=FULL."
     )
 
 

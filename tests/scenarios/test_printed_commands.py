@@ -1,0 +1,100 @@
+"""Tests that paste every command that `tiphys binlogs` prints into a shell, on the local platform."""
+
+import os
+import re
+import subprocess
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+from platform_run import TIPHYS, wait_for
+from shop_writers import Shop, connect
+
+from steps.clients.mysql.connection import query
+
+CLUSTER = "pasted"
+PRICES = "SELECT SUM(price), SUM(views) FROM shop.`价 格`"
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
+
+
+def paste(platform, command):
+    path = f"{Path(TIPHYS).parent}{os.pathsep}{platform.environment['PATH']}"
+    done = subprocess.run(
+        ["sh"], input=command, capture_output=True, text=True, env=platform.environment | {"PATH": path}
+    )
+    print(f"$ {command}\n{done.stdout}{done.stderr}", flush=True)
+    assert done.returncode == 0
+    return done.stdout
+
+
+def printed(text):
+    return re.findall(r"^  (tiphys (?:.*\\\n)*.*)", text, re.MULTILINE)
+
+
+@pytest.fixture(scope="module")
+def connection(platform):
+    platform.succeeds("deploy-cluster", cluster=CLUSTER, servers=1, routers=0, mycnf="sync_binlog=0")
+    try:
+        with connect(platform, CLUSTER) as connection:
+            query(connection, "SET GLOBAL innodb_flush_log_at_trx_commit = 0")
+            query(connection, "CREATE SCHEMA shop")
+            query(connection, "CREATE TABLE shop.`价 格` (id INT PRIMARY KEY, price INT, views INT)")
+            query(connection, "INSERT INTO shop.`价 格` VALUES " + ",".join(f"({n}, 5, 0)" for n in range(12_000)))
+            yield connection
+    finally:
+        platform.kube.delete("innodbclusters", CLUSTER)
+
+
+@pytest.mark.parametrize("count", [300, 12_000])
+def test_bad_deploy_is_undone_without_s3(platform, connection, count):
+    since, (total, views) = datetime.now(UTC).isoformat(), query(connection, PRICES)[0]
+    for number in range(count):
+        query(connection, f"UPDATE shop.`价 格` SET price = 0 WHERE id = {number}")
+        query(connection, f"UPDATE shop.`价 格` SET views = views + 1 WHERE id = {number}")
+    query(connection, f"ALTER TABLE shop.`价 格` ADD INDEX by_price_{count} (price)")
+    secret = platform.kube.get("secrets", "tiphys-s3")
+    platform.kube.delete("secrets", "tiphys-s3")
+    try:
+        text = paste(
+            platform, f"tiphys binlogs list -c {CLUSTER} --since {since} --table 'shop.价 格' --column price=0"
+        )
+        show, preview = printed(text)
+        assert "* price  5 -> 0" in paste(platform, show.replace("GTID", re.search(r"Z (\S{36}:\d+)", text)[1]))
+        paste(platform, preview)
+        assert query(connection, PRICES) == [(total - 5 * count, views + count)]
+        paste(platform, f"{preview} -p dry-run=false")
+        assert query(connection, PRICES) == [(total, views + count)]
+    finally:
+        platform.kube.create("secrets", secret | {"metadata": {"name": "tiphys-s3"}})
+
+
+def test_commands_for_archived_transactions_accept_unusual_names(platform, connection):
+    table, shop = "shop.`订单 it's, #1`", Shop(platform, CLUSTER)
+    query(connection, f"CREATE TABLE {table} (id INT PRIMARY KEY)")
+    query(connection, f"INSERT INTO {table} VALUES (1), (2)")
+    platform.succeeds("backup", cluster=CLUSTER)
+    shop.archive("on")
+    try:
+        wait_for(lambda: platform.tiphys("binlogs", "status", "-c", CLUSTER).returncode == 0, "the archive")
+        search = f"tiphys binlogs list -c {CLUSTER} --since {datetime.now(UTC).isoformat()} --kind"
+
+        def commands(kind):
+            wait_for(lambda: "To restore" in platform.tiphys(*search.split()[1:], kind).stdout, kind)
+            return printed(paste(platform, f"{search} {kind}"))
+
+        query(connection, f"DELETE FROM {table} WHERE id = 1")
+        _, show, preview, undo = commands("delete")
+        fallback = printed(paste(platform, show))[0]
+        for command in (preview, undo, fallback):
+            paste(platform, command)
+        query(connection, f"DROP TABLE {table}")
+        restore, *recoveries = commands("drop")
+        assert "like=backup" in restore and len(recoveries) == 3
+        for command in (*recoveries, restore):
+            paste(platform, command)
+        assert query(connection, f"TABLE {table}") == [(1,), (2,)]
+        with connect(platform, f"{CLUSTER}-restored") as restored:
+            assert query(restored, f"TABLE {table}") == [(1,), (2,)]
+        platform.kube.delete("innodbclusters", f"{CLUSTER}-restored")
+    finally:
+        shop.archive("off")

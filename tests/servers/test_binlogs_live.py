@@ -1,0 +1,157 @@
+"""Tests of `tiphys binlogs list` and `show` on a cluster's own binlogs, which they read through the API server."""
+
+import shlex
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
+
+import pytest
+from binlog_help import Archived, plain_session, purge, sql
+from binlogs_cli_help import listed, run, secret
+from group_cluster import make_cluster
+from mysql_group import as_new
+from rich.cells import cell_len
+from tls_help import issued
+
+from steps.backups.binlogs.replay.channel import executed
+from steps.clients.mysql.gtid import GtidSet
+from tiphys.binlogs import members, sources
+from tiphys.local.api.errors import ApiError
+from tiphys.local.apiserver import server as api_server
+
+DEMO = SimpleNamespace(name="demo")
+ITEMS = ("--table", "shop.items")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def objects(kube, group):
+    make_cluster(kube)
+
+
+@pytest.fixture
+def commit(group):
+    """A function that runs statements and returns their GTIDs. The binlogs no longer have the CREATE TABLE."""
+
+    def commit(*statements):
+        with plain_session(group[0]) as observer:
+            before = executed(observer)
+            sql(group[0], *statements)
+            return executed(observer) - before
+
+    as_new(group[0])
+    commit("CREATE SCHEMA shop", "CREATE TABLE shop.items (id INT PRIMARY KEY, price INT, views INT)")
+    last = commit("INSERT INTO shop.items VALUES " + ", ".join(f"({number}, 5, 0)" for number in range(40)))
+    for member in group:
+        sql(member, f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{last}')")
+        purge(member)
+    return commit
+
+
+def words(text):
+    return " ".join(text.split())
+
+
+def test_updates_of_a_column_become_one_undo_command_after_harmless_ddl(commit):
+    update = "UPDATE shop.items SET {} WHERE id = {}".format
+    wrong = GtidSet()
+    for number in range(25):
+        wrong |= commit(update("price = 0", number))
+        commit(update("views = views + 1", number))
+    right, cleared = commit(update("price = 6", 30)), commit(update("price = NULL", 31))
+    commit("ALTER TABLE shop.items ADD INDEX (price), ADD COLUMN note INT AFTER id")
+    text = run(DEMO, "binlogs list", *ITEMS, "--column", "Price=0")
+    assert all(cell_len(line) <= 80 for line in text.splitlines()), text
+    (undo,) = (shlex.split(line) for line in text.replace("\\\n", "").splitlines() if "tiphys submit" in line)
+    assert undo[2:] == ["undo-transaction", "-p", "cluster=demo", "-p", "level=column", "--wait", "-p", f"gtid={wrong}"]
+    for column, expected in (("price", wrong | right | cleared), ("@2=NULL", cleared)):
+        assert run(DEMO, "binlogs list", *ITEMS, "--column", column, "--json")["gtids"] == str(expected)
+    assert "Did you mean price?" in run(DEMO, "binlogs list", *ITEMS, "--column", "prize", code=2)
+    assert "  * price  5 -> 6\n" in run(DEMO, "binlogs show", right)
+
+
+@pytest.mark.soak
+def test_renamed_column_is_not_guessed_and_gives_no_gtid_set(commit):
+    commit("UPDATE shop.items SET price = 0 WHERE id = 1", "UPDATE shop.items SET price = 0 WHERE id = 2")
+    commit("ALTER TABLE shop.items RENAME COLUMN price TO views, RENAME COLUMN views TO price")
+    found = run(DEMO, "binlogs list", *ITEMS, "--column", "views", "--json", code=1)
+    assert found["gtids"] is None and "changed the table" in found["unchecked"][0]["reason"]
+
+
+@pytest.mark.soak
+def test_dropped_table_has_the_names_of_its_logged_ddl_and_no_command_that_needs_an_archive(commit):
+    commit("CREATE TABLE shop.t (a INT PRIMARY KEY)", "ALTER TABLE shop.t ADD b INT")
+    insert = commit("INSERT INTO shop.t VALUES (1, 2)")
+    commit("ALTER TABLE shop.t RENAME COLUMN b TO c", "DROP TABLE shop.t")
+    assert run(DEMO, "binlogs show", insert, "--json")["rows"][0]["after"] == {"a": 1, "b": 2}
+    text = words(run(DEMO, "binlogs list", "--kind", "drop"))
+    assert "drop shop.t" in text and "tiphys submit" not in text and "from a backup" in text
+
+
+@pytest.mark.soak
+def test_secondary_is_read_unless_only_the_primary_has_the_binlogs(commit, group):
+    first = commit("DELETE FROM shop.items WHERE id = 1")
+    assert "binlogs of demo-1 were" in words(run(DEMO, "binlogs list"))
+    for member in group[1:]:
+        sql(member, f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{first}')")
+        purge(member)
+    text = words(run(DEMO, "binlogs list"))
+    assert "binlogs of demo-0 were" in text and str(first) in text
+    purge(group[0])
+    assert "has purged" in run(DEMO, "binlogs show", first, code=1)
+    assert "older ones are purged" in words(run(DEMO, "binlogs list"))
+    assert "has not executed" in run(DEMO, "binlogs show", f"{first}999", code=1)
+
+
+def test_search_starts_at_the_file_that_covers_its_period(commit, group, monkeypatch):
+    old = commit(*(f"DELETE FROM shop.items WHERE id = {number}" for number in range(10)))
+    for member in group:
+        sql(member, f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{old}')", "FLUSH LOCAL BINARY LOGS")
+    commit("DELETE FROM shop.items WHERE id = 20")
+    since, new = datetime.now(UTC).isoformat(), commit("DELETE FROM shop.items")
+    read, seen = members.Member.read, []
+
+    def recording(*arguments):
+        for item in read(*arguments):
+            seen.append(item[0].gtid)
+            yield item
+
+    monkeypatch.setattr(members.Member, "read", recording)
+    monkeypatch.setattr(sources, "DISORDER", timedelta())
+    assert list(listed(DEMO, "--since", since)) == [str(new)]
+    assert len(GtidSet.of(seen) & old) <= 1
+
+
+def test_refused_port_forward_names_the_permission(monkeypatch):
+    async def refuse(*_):
+        raise ApiError(403, "Forbidden", "forbidden")
+
+    monkeypatch.setattr(api_server, "handle_port_forward", refuse)
+    assert "get and create on pods/portforward in namespace tiphys" in run(DEMO, "binlogs list", code=1)
+
+
+def test_certificate_is_verified_if_the_setting_is_on(kube):
+    kube.create("secrets", secret("demo-ca", **{"ca.pem": issued()["ca.pem"]}))
+    settings = {"metadata": {"name": "tiphys-settings"}, "data": {"mysql-tls-verify": "on"}}
+    kube.create("configmaps", {"apiVersion": "v1", "kind": "ConfigMap", **settings})
+    try:
+        assert "cannot be verified with the CA in Secret demo-ca" in run(DEMO, "binlogs list", code=1)
+    finally:
+        kube.delete("configmaps", "tiphys-settings")
+
+
+@pytest.mark.soak
+def test_transactions_before_in_and_after_a_stopped_archive_are_listed_once(commit, group, bucket, kube):
+    update = "UPDATE shop.items SET price = 0 WHERE id = {}".format
+    before = commit(update(1))
+    archived = Archived(group, bucket, "demo")
+    within = commit(update(2))
+    archived.catch_up()
+    after = commit(update(3))
+    location = {"endpoint": bucket.client.meta.endpoint_url, "region": "us-east-1", "bucket": bucket.name}
+    kube.create("secrets", secret("tiphys-s3", **location, accessKey="key", secretKey="secret-of-tests"))
+    try:
+        found = run(DEMO, "binlogs list", *ITEMS, "--column", "price", "--json")
+        assert [item["gtid"] for item in found["transactions"]] == [str(before), str(within), str(after)]
+        assert [item["history"] for item in found["transactions"]] == ["live", archived.archive.history.id, "live"]
+        assert run(DEMO, "binlogs show", after, "--json")["history"] == "live"
+    finally:
+        kube.delete("secrets", "tiphys-s3")
