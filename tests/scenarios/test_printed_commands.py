@@ -76,7 +76,7 @@ def test_commands_for_archived_transactions_accept_unusual_names(platform, conne
     shop.archive("on")
     try:
         wait_for(lambda: platform.tiphys("binlogs", "status", "-c", CLUSTER).returncode == 0, "the archive")
-        search = f"tiphys binlogs list -c {CLUSTER} --since {datetime.now(UTC).isoformat()} --kind"
+        search = f"tiphys binlogs list -c {CLUSTER} --since {datetime.now(UTC).isoformat()} --table shop.* --kind"
 
         def commands(kind):
             wait_for(lambda: "To restore" in platform.tiphys(*search.split()[1:], kind).stdout, kind)
