@@ -1,15 +1,22 @@
 """Measures the speed (relative to plain INSERTs), memory use, scaling and client impact of `undo-transaction`.
 
-Usage: ``python bench/undo.py [--rows 200000] [--members 1]``. Prints one JSON line. It starts its own servers.
+Usage: ``python bench/undo.py [--rows 200000] [--members 1] [--transactions 10000]``. Prints one JSON line. It starts
+its own servers.
 
 The first round undoes a DELETE in a small database with a short binlog archive. The second repeats this with ten times
-as many unaffected rows and archive files. The third undoes a DELETE and an UPDATE while four clients write.
+as many unaffected rows and archive files. The third undoes a DELETE and an UPDATE while four clients write. The
+fourth undoes single-row updates that are spread among ten times as many other updates of the same table.
+
+`ratio` compares the undo with the statements that wrote the rows. `all_steps_ratio` also counts the preflight of a run
+that needs no approval, and the start of both steps' processes.
 """
 
 from __future__ import annotations
 
 import json
+import os
 import random
+import subprocess
 import sys
 import tempfile
 import threading
@@ -23,8 +30,10 @@ import mysql.connector
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
 
+from apiserver_help import ApiServer
 from backup_server import test_address, versity_bucket
 from binlog_help import Archived, sql
+from book_help import make_book
 from mysql_group import ROOT, mysql_group
 from restore import used
 from undo_help import start_undo
@@ -32,7 +41,8 @@ from undo_help import start_undo
 from steps.backups.binlogs.archive.piece_file import PieceWriter
 from steps.clients.mysql.binlog.stream import follow
 from steps.clients.mysql.connection import query, session
-from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 
 COLUMNS = (
     "(id BIGINT PRIMARY KEY, customer INT NOT NULL, total DECIMAL(10, 2), placed DATETIME, note VARCHAR(100),"
@@ -71,15 +81,35 @@ def age(cluster: Archived, pieces: int) -> None:
             last = writer.finish()
 
 
-def undo(cluster: Archived, gtids: GtidSet, rows: int) -> dict[str, Any]:
+def preflight_seconds(gtids: GtidSet) -> float:
+    """Return the duration of the preflight's process in a run that needs no approval."""
+    with tempfile.TemporaryDirectory() as folder, ApiServer(Path(folder)) as api, api.connect() as kube:
+        make_book(kube)
+        kube.create("innodbclusters", new_cluster("bench", ClusterRequest(1, 1)))
+        options = ["--namespace=tiphys", "--cluster=bench", "--workflow=bench", f"--gtid={gtids}", "--dry-run=false"]
+        command = [str(Path(sys.executable).with_name("step")), "undo-preflight", *options]
+        started = time.monotonic()
+        subprocess.run(command, env={**os.environ, "STEP_OUTPUTS": folder}, check=True, capture_output=True)
+        return time.monotonic() - started
+
+
+def undo(cluster: Archived, gtids: GtidSet, rows: int, by_column: bool = False) -> dict[str, Any]:
     cluster.catch_up()
     cpu = used([cluster.primary])
-    output, errors = start_undo(cluster, gtids, f"bench-{time.time()}", rows_per_second=0).communicate()
+    started = time.monotonic()
+    process = start_undo(cluster, gtids, f"bench-{time.time()}", rows_per_second=0, by_column=by_column)
+    output, errors = process.communicate()
+    process_seconds = time.monotonic() - started
     assert output, errors
     result = json.loads(output)
     assert (result.pop("verdict"), result.pop("rows")) == ("undone", rows), output
     result["batches"] = len(GtidSet.parse(result.pop("undo_gtids")))
-    return {**result, "server_cpu_seconds": used([cluster.primary]) - cpu}
+    result["server_cpu_seconds"] = used([cluster.primary]) - cpu
+    return {**result, "all_steps_seconds": process_seconds + preflight_seconds(gtids)}
+
+
+def ratios(result: dict[str, Any], seconds: float) -> dict[str, float]:
+    return {"ratio": result["seconds"] / seconds, "all_steps_ratio": result["all_steps_seconds"] / seconds}
 
 
 def delete_and_undo(cluster: Archived, rows: int) -> dict[str, Any]:
@@ -91,7 +121,29 @@ def delete_and_undo(cluster: Archived, rows: int) -> dict[str, Any]:
     cluster.catch_up()
     result = undo(cluster, cluster.commit("DELETE FROM bench.orders"), rows)
     assert sql(cluster.primary, "CHECKSUM TABLE bench.orders") == checksum
-    return {**result, "insert_seconds": seconds, "insert_cpu_seconds": cpu, "ratio": result["seconds"] / seconds}
+    return {**result, "insert_seconds": seconds, "insert_cpu_seconds": cpu, **ratios(result, seconds)}
+
+
+def scattered(cluster: Archived, count: int) -> dict[str, Any]:
+    """Undo `count` single-row updates by column. Each is followed by ten updates of a counter in random rows."""
+    cluster.commit(f"CREATE TABLE bench.items {COLUMNS}")
+    insert(cluster, "items", range(10 * count))
+    totals = "SELECT SUM(total), SUM(customer) FROM bench.items"
+    ((total, counters),) = sql(cluster.primary, totals)
+    rng, seconds, start = random.Random(0), 0.0, cluster.executed()
+    with session(cluster.primary.address, 3306, ROOT) as connection:
+        for number in range(count):
+            started = time.monotonic()
+            connection.cmd_query(f"UPDATE bench.items SET total = -1 WHERE id = {10 * number}")
+            seconds += time.monotonic() - started
+            for _ in range(10):
+                item = rng.randrange(10 * count)
+                connection.cmd_query(f"UPDATE bench.items SET customer = customer + 1 WHERE id = {item}")
+    committed: list[Gtid] = list(cluster.executed() - start)
+    assert len(committed) == 11 * count
+    result = undo(cluster, GtidSet.of(committed[::11]), count, by_column=True)
+    assert sql(cluster.primary, totals) == [(total, counters + 10 * count)]
+    return {**result, "update_seconds": seconds, **ratios(result, seconds)}
 
 
 def with_clients(cluster: Archived, rows: int) -> dict[str, Any]:
@@ -130,7 +182,8 @@ def with_clients(cluster: Archived, rows: int) -> dict[str, Any]:
 @click.command()
 @click.option("--rows", type=click.IntRange(1000), default=200_000, help="Number of rows to delete and restore.")
 @click.option("--members", type=click.IntRange(1, 3), default=1, help="Servers in the group.")
-def main(rows: int, members: int) -> None:
+@click.option("--transactions", type=click.IntRange(100), default=10_000, help="Number of small updates to undo.")
+def main(rows: int, members: int, transactions: int) -> None:
     """Run the `undo-transaction` benchmarks and print the results."""
     addresses = [test_address(95, 11 + number) for number in range(members)]
     with (
@@ -147,6 +200,7 @@ def main(rows: int, members: int) -> None:
         age(cluster, 10 * PIECES)
         large = delete_and_undo(cluster, rows)
         rounds = {"small": small, "ten_times": large, "with_clients": with_clients(cluster, rows)}
+        rounds["scattered"] = scattered(cluster, transactions)
     rounded = {name: {key: round(value, 2) for key, value in each.items()} for name, each in rounds.items()}
     print(
         json.dumps(

@@ -18,7 +18,7 @@ from waiting import eventually
 
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL, ClusterRequest, new_cluster
 from steps.core.errors import Incomplete, Refused, Temporary
 from steps.runbooks.undo_transaction import step
 from steps.runbooks.undo_transaction.run import undo
@@ -118,6 +118,18 @@ def run_pod(source, kube, monkeypatch, tmp_path):
         return step.undo_transaction.function("tiphys", "demo", "run-1", str(gtids), "refuse", 0, 100, None)
 
     return run
+
+
+@pytest.mark.parametrize(
+    "dry_run, environment, rows", [(True, "test", 2 * PARENTS), (False, "production", 2 * PARENTS), (False, "test", 0)]
+)
+@pytest.mark.usefixtures("run_pod")
+def test_preflight_plans_only_for_a_dry_run_or_an_approval(source, kube, dry_run, environment, rows):
+    _, gtids = delete_families(source)
+    kube.patch("innodbclusters", "demo", {"metadata": {"labels": {ENVIRONMENT_LABEL: environment}}})
+    outputs = step.undo_preflight.function("tiphys", "demo", "run-1", str(gtids), "refuse", 0, 100, None, dry_run)
+    assert (outputs.rows, outputs.go, outputs.needs_approval) == (rows, not dry_run, environment == "production")
+    assert ("have not been checked yet" in outputs.summary) == (not rows)
 
 
 def test_retried_pod_that_cannot_read_its_progress_ends_as_incomplete(source, run_pod):

@@ -48,6 +48,12 @@ class Subject:
             self.table = replace(definition, keys=["PRIMARY KEY (rid)", *definition.keys])
         self.table = replace(self.table, keys=["rid INT NOT NULL", "note INT", *self.table.keys])
 
+    @property
+    def has_unstable_key(self):
+        """Whether every update changes the table's key, which makes any later update a conflict."""
+        keys = " ".join(key for key in self.table.keys if key.startswith(("PRIMARY", "UNIQUE")))
+        return any("ON UPDATE" in column.attributes and quoted(column.name) in keys for column in self.written)
+
     def insert(self, rid, values):
         names = ", ".join(quoted(column.name) for column in self.written)
         return f"INSERT IGNORE INTO {self.name} (rid, {names}) VALUES ({rid}, {', '.join(values)})"
@@ -194,6 +200,8 @@ def test_bad_deploy_among_other_writes_and_ddl_equals_a_server_without_it(source
         on_both("USE app")
         subjects = []
         for subject in map(Subject, random_tables(number, count, tuple(query(live, COLLATIONS)))):
+            if subject.has_unstable_key:
+                continue
             with suppress(mysql.connector.Error):
                 for connection in (live, spared):
                     query(connection, subject.table.create)
@@ -227,9 +235,7 @@ def test_bad_deploy_among_other_writes_and_ddl_equals_a_server_without_it(source
 
         result = run_undo(source, gtids, by_column=True, batch_rows=rng.choice([10, 1000]))
 
-        context = [(each.name, each.conflict_samples) for each in result.tables if each.conflicts]
-        context += [s.table.create for s in subjects if str(Name("app", s.table.name)) in [c[0] for c in context]]
-        assert (result.verdict, result.problem) == ("undone", ""), str(context)
+        assert (result.verdict, result.problem) == ("undone", ""), result.listed
         for subject in subjects:
             assert subject.read(live) == subject.read(spared), subject.table.create
             assert added_values(live, subject) == added_values(spared, subject), subject.table.create

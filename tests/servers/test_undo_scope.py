@@ -172,7 +172,7 @@ def test_tables_that_would_break_a_foreign_key_are_refused(source, mistake, chos
 
 HARMLESS = {
     "columns": [
-        "ALTER TABLE t ADD a INT DEFAULT 5 FIRST, ADD COLUMN b ENUM('x', 'y') NOT NULL DEFAULT 'y' AFTER u, ADD KEY (b)",
+        "ALTER TABLE t ADD a INT DEFAULT 5 FIRST, ADD b ENUM('x', 'y') NOT NULL DEFAULT 'y' AFTER u, ADD KEY (b)",
         "ALTER TABLE t ADD (c JSON, d VARCHAR(300) NOT NULL, `e f` DECIMAL(9, 2) DEFAULT 1.5), ALGORITHM = COPY",
     ],
     "indexes": ["CREATE INDEX i ON t (v)", "ALTER TABLE t DROP INDEX u, ADD UNIQUE (v), RENAME KEY i TO j"],

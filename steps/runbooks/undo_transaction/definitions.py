@@ -102,6 +102,9 @@ class Part(NamedTuple):
     def matches(self, alias: str, value: str) -> str:
         """Return an SQL condition that compares this key part of a live row with `value`."""
         condition = f"{self.of(alias)} = {value}"
+        # The text of a SET value is ambiguous if '' is one of its members, and an index lookup can then miss the row.
+        if self.column and self.column.kind == "set" and re.search(r"[(,]''[,)]", self.column.type):
+            return f"{self.of(alias)} + 0 = {value} + 0"
         # Also compare ENUM and SET values as numbers, because an invalid ENUM value and '' have the same text.
         if self.column and self.column.kind in ("enum", "set"):
             condition += f" AND {self.of(alias)} + 0 = {value} + 0"

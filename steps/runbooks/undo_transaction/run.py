@@ -54,7 +54,7 @@ def _count_avoidable(cluster: LiveCluster, request: Request, result: Result) -> 
     """Plan the undo again with `level=column`, and return by how much that reduces the conflicts, if it is known."""
     if not any(table.update_conflicts for table in result.tables):
         return None
-    with tempfile.TemporaryDirectory() as folder, suppress(Temporary):
+    with tempfile.TemporaryDirectory() as folder, suppress(StepError):
         other = replace(request, apply=False, skip_conflicts=True, by_column=True)
         plan = _Attempt(cluster, other, Path(folder) / CONFLICTS_FILE, 0, False).run()
         if plan.verdict in (Verdict.PLANNED, Verdict.NOTHING_TO_DO):

@@ -184,6 +184,7 @@ class Scan:
                     merged = wanted or self._add_batch(batch)
                 elif merged and not self._selection.selects(name):
                     if batch is None and _may_cascade_unlogged(event):
+                        self._cascades_unknown = True
                         self._selection.refuse_cascades(name)
                 elif self._only_batches:
                     return
@@ -284,6 +285,8 @@ class Scan:
             cannot_undo(f"{name} has the column FTS_DOC_ID, whose values InnoDB does not allow to be used again")
         live_columns = definition.columns
         added = [column for column in live_columns if column.name.lower() in pending]
+        if len(added) != len(pending):
+            cannot_undo(f"{name} was altered since: a column was added and then dropped or renamed")
         for column in added:
             if problem := problem_with_added(definition, column):
                 cannot_undo(problem)
