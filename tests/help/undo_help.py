@@ -15,11 +15,36 @@ from mysql_group import ROOT
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.members import read_logs
 from steps.backups.catalog.listing import parse_time
+from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import Temporary
 from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, LiveCluster, Request
 from steps.runbooks.undo_transaction.run import undo
+
+
+def commit(source, *statements):
+    return source.commit("USE app", *statements)
+
+
+def state(source):
+    """Run CHECK TABLE on every table, and return the rows and the checksum of each."""
+    found = {}
+    with session(source.primary.address, 3306, ROOT) as connection:
+        query(connection, "USE app")
+        for (name,) in query(connection, "SHOW TABLES"):
+            name = "`" + name.replace("`", "``") + "`"
+            assert query(connection, f"CHECK TABLE {name}")[-1][3] == "OK"
+            rows = sorted(query(connection, f"SELECT * FROM {name}"), key=repr)
+            has_json = " json" in query(connection, f"SHOW CREATE TABLE {name}")[0][1]
+            found[name] = rows, has_json or query(connection, f"CHECKSUM TABLE {name}")[0][1]
+    return found
+
+
+def logs_cascades(source):
+    return sql(source.primary, "SHOW VARIABLES LIKE 'innodb_native_foreign_keys'") == [
+        ("innodb_native_foreign_keys", "OFF")
+    ]
 
 
 def live_cluster(name, created, addresses, bucket):
@@ -36,13 +61,15 @@ def run_undo(source, gtids, *, apply=True, workflow=None, **options):
     """Run an undo and return its result.
 
     The result gets an extra attribute, `listed`, which maps the (table, key) of each conflicting row to the reason.
+    The attribute `lines` has the lines of the conflict report.
     """
     created = source.resource["metadata"]["creationTimestamp"]
     cluster = live_cluster(source.name, created, source.addresses, source.bucket)
     with tempfile.TemporaryDirectory() as folder:
         result = undo(cluster, Request(gtids, workflow or uuid.uuid4().hex, apply, **options), Path(folder))
         with (Path(folder) / CONFLICTS_FILE).open(newline="") as file:
-            result.listed = {(table, key): reason for table, key, reason in list(csv.reader(file))[1:]}
+            result.lines = list(csv.DictReader(file))
+        result.listed = {(line["table"], line["key"]): line["conflict"] for line in result.lines}
     return result
 
 
