@@ -178,6 +178,18 @@ def test_upgrade_keeps_names_namespace_and_kill_switch(team):
         assert "lack" in findings("-n dba --node-permissions --no-events --skip-image")["rights"]["text"]
 
 
+def test_undo_needs_no_repository_until_s3_is_configured(team):
+    def undo():
+        spec = team.cluster.template("undo-transaction")["spec"]
+        return "artifactRepositoryRef" in spec, '"S3_BUCKET"' in json.dumps(spec)
+
+    install("-n orders --kit")
+    assert undo() == (False, False)
+    for options in (S3, ""):
+        install(f"-n orders --kit {options}")
+        assert undo() == (True, True)
+
+
 @pytest.mark.soak
 def test_own_bus_repository_and_runs_of_a_team_are_left_alone(team):
     team.create(named(ARGO, "EventBus", "default", spec={"jetstream": {"version": "2.10.10"}}))

@@ -6,6 +6,8 @@ import pytest
 from eventsources.triggerable import NARROWED
 from steps.clients.mysql.name_pattern import PATTERNS, TABLE_LIST, NamePattern, split_name, split_patterns
 from steps.clients.mysql.tokens import Name
+from steps.cluster.restores.scope import parse_tables
+from steps.runbooks.restore.request import TABLE_NAMES
 
 NAMES = ["订单", "用户", "order items", "Größe", " lead", "a.b", "a, b", "a*", "a?", "a[1]", "it's", "a`b", "#1", "ab"]
 
@@ -42,3 +44,9 @@ def test_invalid_list_is_rejected_with_the_reason(text, reason):
 def test_webhook_accepts_only_ascii_names_without_spaces():
     kind = NARROWED["recover-table"]["tables"]
     assert [text for text in ("a.b*", "a.订单", "a.b c", "a.`b c`", "a.`#`") if not kind.problem(text)] == ["a.b*"]
+
+
+def test_restore_accepts_names_that_its_webhook_rejects():
+    text = TABLE_NAMES.convert("zh.订单, `a b`.`c.d`", None, None)
+    assert parse_tables(split_patterns(text)) == [("zh", "订单"), ("a b", "c.d")]
+    assert NARROWED["restore"]["tables"].problem("zh.订单") and NARROWED["restore"]["schemas"].problem("a b")

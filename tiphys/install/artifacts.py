@@ -14,6 +14,7 @@ from workflows.overrides import ARTIFACTS_LABEL
 
 CONFIG_MAP = "tiphys-artifacts"
 KEY = "default"
+UNDO = "undo-transaction"
 
 
 def use_own_repository(objects: Iterable[Object]) -> list[Object]:
@@ -28,3 +29,17 @@ def use_own_repository(objects: Iterable[Object]) -> list[Object]:
         else manifest
         for manifest in objects
     ]
+
+
+def run_undo_without_s3(objects: Iterable[Object]) -> None:
+    """Change the undo's template so that it runs although `CONFIG_MAP` does not exist.
+
+    Its steps also lose access to S3, so that they write no report. Otherwise, Argo could upload row values to the
+    namespace's default repository, which may belong to someone else.
+    """
+    for manifest in objects:
+        if (manifest["kind"], manifest["metadata"]["name"]) == ("WorkflowTemplate", UNDO):
+            del manifest["spec"]["artifactRepositoryRef"]
+            for template in manifest["spec"]["templates"]:
+                if container := template.get("container"):
+                    container["env"] = [variable for variable in container["env"] if variable["name"] != "S3_BUCKET"]

@@ -65,8 +65,10 @@ class InstallOptions:
         own_bus: Whether to include the EventBus. If not, an existing EventBus is used.
         own_namespace: Whether to include the Namespace.
         values: The values for pods as JSON (:mod:`tiphys.install.pod_values`), or "".
+        repository_missing: Whether the tiphys-artifacts repository neither exists nor is created by this install.
 
-    `node_permissions`, `suffixed` and the `own_*` flags are not saved. Each install derives them from the cluster.
+    `node_permissions`, `suffixed`, `repository_missing` and the `own_*` flags are not saved. Each install derives them
+    from the cluster.
     """
 
     overlays: tuple[str, ...] = DEFAULT
@@ -85,6 +87,7 @@ class InstallOptions:
     own_bus: bool = True
     own_namespace: bool = True
     values: str = ""
+    repository_missing: bool = False
 
     def remembered(self) -> dict[str, str]:
         """Serialize the options as ConfigMap data, so that a later install can reuse them."""
@@ -183,6 +186,8 @@ def load(options: InstallOptions, namespace: str) -> Pack:
         objects = [parts.with_suffix(manifest, namespace) for manifest in objects]
     if options.own_repository:
         objects = artifacts.use_own_repository(objects)
+        if options.repository_missing:
+            artifacts.run_undo_without_s3(objects)
     if options.events and options.events_namespace:
         objects = move_to_shared_bus(objects, namespace, options.events_namespace)
     return Pack(version("tiphys"), namespace, sorted(objects, key=sort_key))

@@ -78,6 +78,7 @@ def select(
         own_repository=_needs_own_repository(kube, found, s3, is_first),
         own_bus=not events or _may_own_bus(kube.in_namespace(events_namespace), kube.namespace),
         own_namespace=_may_own_namespace(kube),
+        repository_missing=s3 is None and not existing.find(kube, "v1", "ConfigMap", artifacts.CONFIG_MAP),
     )
     return Selection(options, leaves_nodes)
 

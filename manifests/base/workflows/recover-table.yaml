@@ -22,7 +22,7 @@ spec:
       - name: cluster
         description: Name of the InnoDBCluster.
       - name: tables
-        description: Comma-separated tables to recover (schema.table), as named at the recovery target; * and ? are wildcards. Put names that contain a dot in backticks.
+        description: Comma-separated tables to recover (schema.table), as named at the recovery target; * and ? are wildcards. Put names that contain a dot or other punctuation in backticks.
       - name: until
         description: Replay the binlog archive up to this time, including its time zone (2026-12-18T10:00:00+09:00). Use latest to replay the whole archive. backup=latest then selects the newest backup before the target, or a more complete one that is up to a week older.
         value: ''

@@ -5,11 +5,13 @@ metadata:
   name: undo-transaction
   annotations:
     tiphys.dev/about: |
-      Reverses the row changes of the transactions in `gtid` while clients keep writing. It needs the binlog archive, but no
-      backup. It is a dry run unless `dry-run` is false. The report shows the rows per table, sample values and conflicts.
+      Reverses the row changes of the transactions in `gtid` while clients keep writing. It reads the binlog archive or the
+      primary's own binlogs, and needs no backup. It is a dry run unless `dry-run` is false. The report shows the rows per
+      table, sample values and conflicts.
 
-      A row that has changed again since is a conflict, and is never overwritten. The run refuses DDL, incomplete row images,
-      tables that were altered since, and cascades that were not logged; use `recover-table` for those. A production cluster
+      A row that has changed again since is a conflict, and is never overwritten. With `level=column`, later changes to other
+      columns are kept instead. The run refuses DDL, incomplete row images, cascades that were not logged, and tables that
+      were altered since, except for new columns, indexes and partitions. Use `recover-table` for those. A production cluster
       needs an approval.
     workflows.argoproj.io/description: Reverses a wrong DELETE, UPDATE or INSERT.
     workflows.argoproj.io/title: Undo transactions
@@ -45,6 +47,15 @@ spec:
           - "true"
           - "false"
         value: "true"
+      - name: level
+        description: Unit to restore. With `row`, any later change to a row is a conflict. With `column`, an update is undone only in the columns that it changed, and later changes to other columns are kept.
+        enum:
+          - row
+          - column
+        value: row
+      - name: tables
+        description: Comma-separated tables to undo (schema.table); * and ? are wildcards. Changes to other tables are kept. By default, all tables are undone.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: undo
@@ -109,6 +120,8 @@ spec:
           - "--batch-rows={{inputs.parameters.batch-rows}}"
           - "--history={{inputs.parameters.history}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--level={{inputs.parameters.level}}"
+          - "--tables={{inputs.parameters.tables}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -130,6 +143,7 @@ spec:
               secretKeyRef:
                 name: tiphys-s3
                 key: bucket
+                optional: true
           - name: S3_ENDPOINT
             valueFrom:
               secretKeyRef:
@@ -267,6 +281,8 @@ spec:
           - name: batch-rows
           - name: history
           - name: dry-run
+          - name: level
+          - name: tables
           - name: s3-prefix
             valueFrom:
               configMapKeyRef:
@@ -370,6 +386,8 @@ spec:
           - "--rows-per-second={{inputs.parameters.rows-per-second}}"
           - "--batch-rows={{inputs.parameters.batch-rows}}"
           - "--history={{inputs.parameters.history}}"
+          - "--level={{inputs.parameters.level}}"
+          - "--tables={{inputs.parameters.tables}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -391,6 +409,7 @@ spec:
               secretKeyRef:
                 name: tiphys-s3
                 key: bucket
+                optional: true
           - name: S3_ENDPOINT
             valueFrom:
               secretKeyRef:
@@ -533,6 +552,8 @@ spec:
           - name: rows-per-second
           - name: batch-rows
           - name: history
+          - name: level
+          - name: tables
           - name: s3-prefix
             valueFrom:
               configMapKeyRef:
@@ -820,6 +841,10 @@ spec:
                   value: '{{workflow.parameters.history}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: level
+                  value: '{{workflow.parameters.level}}'
+                - name: tables
+                  value: '{{workflow.parameters.tables}}'
             template: undo-preflight
         - - name: approval
             template: approval
@@ -839,6 +864,10 @@ spec:
                   value: '{{workflow.parameters.batch-rows}}'
                 - name: history
                   value: '{{workflow.parameters.history}}'
+                - name: level
+                  value: '{{workflow.parameters.level}}'
+                - name: tables
+                  value: '{{workflow.parameters.tables}}'
             template: undo-transaction
             when: '{{steps.undo-preflight.outputs.parameters.go}} == true'
     - metadata:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import itertools
+import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.name_pattern import split_name
 from steps.core.errors import BadParameters
 
 MAX_NAME_LENGTH = 64
@@ -75,11 +77,11 @@ def displaced_schema_name(schema: str, restore_id: str, taken: Collection[str] =
 
 
 def parse_tables(names: Iterable[str]) -> list[tuple[str, str]]:
-    """Split each ``schema.table`` name. Raise BadParameters if a name does not have exactly one dot."""
+    """Split each ``schema.table`` name. Raise BadParameters unless it has exactly one dot outside backticks."""
     tables = []
     for name in names:
-        schema, _, table = name.partition(".")
-        if not schema or not table or "." in table:
+        schema, table = split_name(name)
+        if not schema or not table or re.sub(r"`[^`]*`", "", name).count(".") != 1:
             raise BadParameters(f"tables contains {name!r}; expected a comma-separated list of schema.table names")
         tables.append((schema, table))
     return tables

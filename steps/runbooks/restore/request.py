@@ -18,6 +18,7 @@ from steps.backups.loading.stored_request import ANNOTATION, CHOSEN, Parameters,
 from steps.backups.loading.unfinished import UnfinishedRestore, continued_backup, read_unfinished
 from steps.backups.recovery.partial_backups import best_of_latest, log_choice
 from steps.clients.kube.pods import name_of
+from steps.clients.mysql.name_pattern import SCHEMA_LIST, TABLE_LIST, split_name, split_patterns
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
@@ -27,10 +28,10 @@ from steps.cluster.spec.source import lookup
 from steps.cluster.topology import read_topology
 from steps.core.declare import option
 from steps.core.errors import BadParameters, StepError
-from steps.core.parameters import CLUSTER_NAME, Text
+from steps.core.parameters import CLUSTER_NAME
 
-SCHEMA_NAMES = Text("names of schemas, separated by commas", "A-Za-z0-9_,$-", 2000, form="names")
-TABLE_NAMES = Text("schema.table, several separated by commas", "A-Za-z0-9_,.$-", 2000, form="names")
+SCHEMA_NAMES = SCHEMA_LIST
+TABLE_NAMES = TABLE_LIST
 
 backup = option(
     "--backup",
@@ -156,7 +157,7 @@ def resolve(
         BadParameters: A table is not written as schema.table.
         StepError: The backup does not exist.
     """
-    chosen = parse_tables(_split_names(tables))
+    chosen = parse_tables(split_patterns(tables))
     if is_foreign(backup):
         source = find_foreign(kube, bucket, backup)
     else:
@@ -184,7 +185,7 @@ def _is_partial(bucket: Bucket, name: str) -> bool:
 
 
 def _split_names(text: str | None) -> list[str]:
-    return [name for name in (text or "").split(",") if name]
+    return [split_name(name)[0] if "`" in name else name for name in split_patterns(text)]
 
 
 def reserve_backup(bucket: Bucket, name: str, run: str) -> None:

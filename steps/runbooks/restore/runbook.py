@@ -1,5 +1,6 @@
 """The declaration of `restore`."""
 
+from steps.clients.mysql.name_pattern import SCHEMA_LIST, TABLE_LIST
 from steps.core.parameters import OBJECT_NAME, Text
 from steps.core.runbook import Declaration, Disruption
 
@@ -16,7 +17,11 @@ RUNBOOK = Declaration(
         *("routers", "version", "storage", "timeout-seconds", "clone", "dry-run"),
     ),
     # A restore runs the dump's SQL as root, so an s3:// URL would give root access to every caller.
-    narrowed={"backup": Text("a backup name", OBJECT_NAME.alphabet, 63, OBJECT_NAME.first, OBJECT_NAME.last)},
+    narrowed={
+        "backup": Text("a backup name", OBJECT_NAME.alphabet, 63, OBJECT_NAME.first, OBJECT_NAME.last),
+        "schemas": SCHEMA_LIST.for_webhooks,
+        "tables": TABLE_LIST.for_webhooks,
+    },
 )
 
 STEPS = {

@@ -102,7 +102,8 @@ def scope_options(function: Function) -> Function:
         help="Comma-separated tables to undo (schema.table); * and ? are wildcards. Changes to other tables are "
         "kept. By default, all tables are undone.",
     )
-    return level(tables(function))
+    function = level(tables(function))
+    return function
 
 
 @dataclass(frozen=True)

@@ -610,7 +610,7 @@ spec:
             end
 
             function forms.names(text)
-              return (list(text):gsub("[^.,]+", function(name) return name:match("^`([^`]+)`$") or name end))
+              return (list(text):gsub("[^.,]+", function(name) return name:match("^`([%w_%$%-]+)`$") or name end))
             end
 
             function forms.patterns(text)
