@@ -19,6 +19,7 @@ from steps.cluster.client import CLUSTER_LABEL, Kube
 from steps.cluster.health import read_facts
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.waiting_rollback import waiting
+from steps.cluster.operator import cloned_servers
 from steps.core.errors import Refused, StepError, TimedOut, VerdictFail
 from steps.runbooks.reap.step import reap
 from steps.runbooks.rebuild_member import survey, volume
@@ -184,6 +185,21 @@ def test_retry_after_the_lock_was_released_verifies_and_keeps_the_new_volume(kub
     assert outputs.server_uuid == sql(group[2], "SELECT @@server_uuid")[0][0]
     assert "demo-0, demo-1, demo-2 agree" in outputs.summary
     assert deleted(kube) == [] and not is_locked(kube)
+
+
+def test_pod_that_the_operator_left_offline_is_deleted_only_after_a_clone(kube, group, monkeypatch):
+    """Operator 9.3 logged `JOINED shop-2: ('', '', 'OFFLINE', ...)` after a clone of one second, and did no more."""
+    plan = preflight()
+    replace_volume(kube)
+    monkeypatch.setattr(cloned_servers, "GRACE_SECONDS", 0.0)
+    with stopped(group, 2):
+        with pytest.raises(TimedOut, match=r"demo-2 is joining the group \(OFFLINE"):
+            rebuild(plan, seconds=2)
+        assert deleted(kube) == []
+        monkeypatch.setattr(cloned_servers, "JUST_CLONED_SQL", "SELECT 1")
+        with pytest.raises(TimedOut):
+            rebuild(plan, seconds=2)
+    assert deleted(kube) == [POD]
 
 
 def test_new_claim_with_the_old_data_fails(kube, monkeypatch):

@@ -52,6 +52,7 @@ ACCOUNTS_BY_MODULE = {
     "backups/scratch/load.py": [VERIFICATIONS],
     "backups/recovery/source_cluster.py": [RUNBOOKS, VERIFICATIONS],
     "backups/loading/stranded_servers.py": [RUNBOOKS, VERIFICATIONS, REAP],
+    "cluster/operator/cloned_servers.py": [RUNBOOKS, REBUILDS],
     "backups/loading/cloning.py": [RUNBOOKS],
     "backups/scratch/cluster.py": [VERIFICATIONS, REAP],
     "runs/inspection/examine.py": [RUNBOOKS],

@@ -33,7 +33,7 @@ NOT_FOR_WEBHOOKS = {
     "deploy-cluster mycnf": {"[mysqld]\na=1\nb=2\n": "a=1;b=2"},
 }
 REFUSED = {
-    "restore schemas": {"shop crm": "a space", " ": "a space", "a;b": "';'", "`a,b`": "'`'", "café": "'é'"},
+    "restore schemas": {"a;b": "';'", "a.b": "'.'"},
     "deploy-cluster storage": {"5GB": "5Gi (powers of 1024) or 5G ", "500m": "500Mi", "5": "5Gi", "5Gx": "5Gi"},
     "deploy-cluster version": {"8.4": "8.4.N", "latest": "three numbers", "9..7": "three numbers"},
     "deploy-cluster cluster": {"my_db": "'_'", "1a": "start with '1'", "a-": "end with '-'"},

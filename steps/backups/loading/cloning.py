@@ -11,6 +11,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.loading.unlogged import purge_binary_logs
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
+from steps.cluster.operator.cloned_servers import ClonedServers
 from steps.cluster.operator.old_volumes import MOST_SERVERS, leftover_claims
 from steps.cluster.policy.declared import may_be_on
 from steps.cluster.spec import gitops
@@ -113,7 +114,10 @@ def grow(kube: Kube, cluster: str, primary: Target, servers: int, load_seconds: 
         gitops.announce(kube.patch_cluster(cluster, patch), patch["spec"])
         log("cluster-changed", cluster=cluster, patch=patch)
 
+    cloned = ClonedServers(kube, primary.credentials)
+
     def unmet(snapshot: ClusterSnapshot) -> str:
+        cloned.replace_forgotten(snapshot)
         return snapshot.missing(instances, routers)
 
     deadline = polling.now() + instances * (JOIN_SECONDS + load_seconds)

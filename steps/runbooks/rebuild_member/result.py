@@ -15,6 +15,7 @@ from steps.cluster.changes.restart_plan import Method, ServerInstance
 from steps.cluster.client import Kube
 from steps.cluster.config import partial_revokes
 from steps.cluster.divergence import ADVICE, MemberComparison, compare_members
+from steps.cluster.operator.cloned_servers import ClonedServers
 from steps.cluster.operator.old_volumes import claim_of
 from steps.cluster.operator.registered import INSTANCES_SQL
 from steps.cluster.topology import Member, Topology
@@ -54,7 +55,7 @@ def wait_for_member(
     Raises:
         TimedOut: That did not happen within `seconds`.
     """
-    replaced = False
+    replaced, cloned = False, ClonedServers(kube, credentials)
 
     def unmet(snapshot: ClusterSnapshot) -> str:
         nonlocal replaced
@@ -63,6 +64,7 @@ def wait_for_member(
             # Poll once more after the old volume claim has disappeared, to get a fresh snapshot.
             replaced = volume.old_claim(kube, pod, claim_uid) is None
             return f"{pod} is starting" if replaced else f"the old claim {claim_of(pod)} has not been removed yet"
+        cloned.replace_forgotten(snapshot)
         if missing := why_not_rejoined(snapshot, ServerInstance(pod), Method.POD, credentials):
             return missing
         primary, member = _primary_and_member(snapshot.topology, pod)

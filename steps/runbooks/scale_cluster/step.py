@@ -23,6 +23,7 @@ from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.cluster_lock import locked_message
 from steps.cluster.locks.hold import hold_lock, interrupted_run
+from steps.cluster.operator.cloned_servers import ClonedServers
 from steps.cluster.operator.old_volumes import OldVolumes, claim_of
 from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.spec import gitops
@@ -242,8 +243,10 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
             kube.annotate(CLUSTERS, cluster, {removal.checked_annotation(action.pod): None})
             kube.patch_cluster(cluster, {"spec": {"instances": action.count}})
             old = OldVolumes.of(kube, kube.cluster(cluster), credentials, action.count)
+            cloned = ClonedServers(kube, credentials)
 
             def unmet(snapshot: ClusterSnapshot) -> str:
+                cloned.replace_forgotten(snapshot)
                 missing = _join_unmet(snapshot, action.pod)
                 return "; ".join(filter(None, [old.adopt(snapshot), missing])) if missing else ""
 
