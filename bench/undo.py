@@ -141,9 +141,14 @@ def scattered(cluster: Archived, count: int) -> dict[str, Any]:
                 connection.cmd_query(f"UPDATE bench.items SET customer = customer + 1 WHERE id = {item}")
     committed: list[Gtid] = list(cluster.executed() - start)
     assert len(committed) == 11 * count
+    # The test servers do not flush their logs at commit. The undo and a second series of updates run with flushing.
+    sql(cluster.primary, "SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 1")
     result = undo(cluster, GtidSet.of(committed[::11]), count, by_column=True)
     assert sql(cluster.primary, totals) == [(total, counters + 10 * count)]
-    return {**result, "update_seconds": seconds, **ratios(result, seconds)}
+    started = time.monotonic()
+    sql(cluster.primary, *(f"UPDATE bench.items SET total = -1 WHERE id = {10 * number}" for number in range(count)))
+    durable = time.monotonic() - started
+    return {**result, "update_seconds": durable, "unflushed_update_seconds": seconds, **ratios(result, durable)}
 
 
 def with_clients(cluster: Archived, rows: int) -> dict[str, Any]:

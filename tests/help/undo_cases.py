@@ -69,6 +69,10 @@ CASES = {
         ["SET sql_generate_invisible_primary_key = ON", "CREATE TABLE t (a INT)", "INSERT INTO t VALUES (1), (1), (1)"],
         ["DELETE FROM t LIMIT 1", "UPDATE t SET a = 2 LIMIT 1", "INSERT INTO t VALUES (1)"],
     ),
+    "set-key-with-an-empty-member": (
+        ["CREATE TABLE t (k SET('a', '', 'b') PRIMARY KEY, v INT)", "INSERT INTO t VALUES (6, 1), (4, 2), (2, 3)"],
+        ["UPDATE t SET v = 0"],
+    ),
     "unique-key-only": (
         ["CREATE TABLE t (v INT, a INT NOT NULL UNIQUE)", "INSERT INTO t VALUES (1, 1), (1, 2)"],
         ["DELETE FROM t LIMIT 1", "UPDATE t SET a = 5"],

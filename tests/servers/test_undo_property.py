@@ -263,7 +263,7 @@ def write_randomly(connection, rng, count):
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("number", range(12))
+@pytest.mark.parametrize("number", range(20))
 def test_foreign_keys_hold_after_every_batch_of_a_random_undo(source, number):
     rng = random.Random(number)
     with session(source.primary.address, 3306, ROOT) as live:
@@ -291,8 +291,10 @@ def test_foreign_keys_hold_after_every_batch_of_a_random_undo(source, number):
         write_randomly(live, rng, 12 * (number % 2))
         newer = rows() - after
         options = {"skip_conflicts": True, "rows_per_second": 6, "should_stop": check_batch}
+        options["by_column"] = number >= 12
         result = run_undo(source, gtids, **options)
-        assert not result.problem and newer <= rows() <= before | after | newer
+        assert not result.problem and not query(live, ORPHANS)
+        assert options["by_column"] or newer <= rows() <= before | after | newer
         if not number % 2:
             assert (result.verdict, rows()) == ("undone", before)
         assert run_undo(source, gtids, **options).rows == 0

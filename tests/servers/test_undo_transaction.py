@@ -255,7 +255,7 @@ REFUSALS = {
     "generated-column-added": (["DELETE FROM t"], ["ALTER TABLE t ADD w INT AS (u) STORED"], "generated values"),
     "unique-column-added": (["DELETE FROM t"], ["ALTER TABLE t ADD w INT UNIQUE"], "unique or foreign key"),
     "computed-default": (["DELETE FROM t"], ["ALTER TABLE t ADD w INT DEFAULT (u + 1)"], "no constant default"),
-    "added-and-modified": (["DELETE FROM t"], ["ALTER TABLE t ADD w INT, MODIFY u INT UNSIGNED"], "altered since, by"),
+    "added-and-modified": (["DELETE FROM t"], ["ALTER TABLE t ADD w INT, MODIFY u INT UNSIGNED"], "was altered since"),
     "document-id": (["DELETE FROM t"], ["ALTER TABLE t ADD FTS_DOC_ID BIGINT UNSIGNED NOT NULL"], "be used again"),
     "check-added": (["DELETE FROM t"], ["ALTER TABLE t ADD CONSTRAINT c CHECK (u > 9)"], "altered since, by"),
     "column-renamed": (["DELETE FROM t"], ["ALTER TABLE t RENAME COLUMN v TO w"], "app.t was altered since"),

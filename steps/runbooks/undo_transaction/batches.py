@@ -248,7 +248,8 @@ class Applier:
         for cycle, group in groupby(batch, lambda change: change.cycle):
             if not cycle:
                 for change in group:
-                    written = self._store.tables[change.table].restored(change, guarded_only=change.id in self._drifted)
+                    changed, drifted = self._store.tables[change.table], change.id in self._drifted
+                    written = changed.restored(change, guarded_only=drifted) if changed.rules else None
                     yield self._step(change.table, change.new, change.old, True, written)
                 continue
             # Changes in a dependency cycle have no valid order, so their rows are replaced without foreign key checks.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import sqlite3
 import tempfile
 from collections.abc import Sequence
@@ -36,6 +37,8 @@ from steps.runbooks.undo_transaction.store import IS_UPDATE, SIZE, Change, Store
 FAILOVER_SECONDS = 180.0
 """How long to retry after temporary failures. The timeout restarts whenever an attempt has committed a batch."""
 _OVERHEAD_BYTES = 4096
+_GC_THRESHOLD = 50_000
+"""Allocations between garbage collections. With the default, the collector traverses each chunk of rows many times."""
 
 
 def undo(cluster: LiveCluster, request: Request, folder: Path) -> Result:
@@ -104,6 +107,8 @@ class _Attempt:
         self._conflicts.write_text(",".join(samples.CONFLICT_FIELDS) + "\n")
         try:
             with ExitStack() as stack:
+                stack.callback(gc.set_threshold, *gc.get_threshold())
+                gc.set_threshold(_GC_THRESHOLD)
                 primary = session(address, SERVER_PORT, cluster.credentials, what="the primary", read_timeout=120)
                 self._server = Server(stack.enter_context(primary), request.workflow)
                 if request.apply:

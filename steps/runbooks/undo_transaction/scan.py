@@ -175,12 +175,13 @@ class Scan:
         selected = False
         maps: dict[bytes, tuple[Event, TableMap]] = {}
         for event in plain_events(transaction.events, checksum):
-            if event.type == TABLE_MAP:
+            kind = event.type
+            if kind == TABLE_MAP:
                 maps[event.data[TABLE_ID]] = event, read_table_map(event, checksum)
-            elif event.type in ROW_EVENTS:
+            elif kind in ROW_EVENTS:
                 map_event, layout = maps[event.data[TABLE_ID]]
                 name = Name(layout.schema, layout.table)
-                if batch is None and (batch := read_batch(gtid, event, layout, checksum)):
+                if batch is None and name.schema == SCHEMA and (batch := read_batch(gtid, event, layout, checksum)):
                     merged = wanted or self._add_batch(batch)
                 elif merged and not self._selection.selects(name):
                     if batch is None and _may_cascade_unlogged(event):
@@ -194,7 +195,7 @@ class Scan:
                     self._merge(gtid, table, whole_event(event), layout, checksum, may_cascade=batch is None)
                 elif known := self._tables.get(name):
                     self._note_other(gtid, known, whole_event(event), layout, checksum, batch)
-            elif event.type == QUERY and not is_begin(event, checksum):
+            elif kind == QUERY and not is_begin(event, checksum):
                 query = read_query(event, checksum, whole=False)
                 statement = parse(query.readable, query.schema, query.sql_mode, bool(self._server.folds_case))
                 # Record added columns even after a problem, because not knowing them may have caused the problem.
@@ -204,10 +205,10 @@ class Scan:
                     self._read_statement(gtid, statement, wanted, alteration)
             elif self._only_batches:
                 continue
-            elif event.type == _XA_PREPARE and event.data[HEADER.size]:
+            elif kind == _XA_PREPARE and event.data[HEADER.size]:
                 # The one-phase flag is set (XA COMMIT ... ONE PHASE), so the transaction does not stay prepared.
                 self._prepared = {xid: other for xid, other in self._prepared.items() if other != gtid}
-            elif event.type == _INCIDENT:
+            elif kind == _INCIDENT:
                 cannot_undo(f"the binary log reports lost events at {gtid}")
         if batch and not selected and batch.run != self._server.progress and batch in self.batches:
             self.batches.remove(batch)  # Another run undid the same transactions, but in other tables.
@@ -217,11 +218,13 @@ class Scan:
 
         A batch is relevant if it undoes the requested transactions, or if it reverses another relevant batch.
         """
-        if not self._merged.contains(batch.undoes):
+        # Compare for equality first, which is much faster for a set of thousands of scattered transactions.
+        is_own = batch.undoes == self._wanted
+        if not (is_own or self._merged.contains(batch.undoes)):
             return False
         self._merged |= GtidSet.of([batch.gtid])
         self.batches = [other for other in self.batches if other.gtid not in batch.undoes]
-        if self._wanted.contains(batch.undoes):
+        if is_own or self._wanted.contains(batch.undoes):
             self.batches.append(batch)
         return True
 
@@ -379,7 +382,7 @@ class Scan:
         table.written_by_others = True
         if batch and not batch.undoes & (self._earlier | self._merged):
             self._store.untouch(table, keys, batch.undoes)
-        else:
+        elif keys:
             self._store.touch(table, keys, str(gtid))
 
 

@@ -88,14 +88,14 @@ def undo_options(function: Function) -> Function:
 
 def scope_options(function: Function) -> Function:
     """Declare the options that limit the undo to some columns or tables."""
-    level = option(
+    level: Callable[[Function], Function] = option(
         "--level",
         type=click.Choice(["row", "column"]),
         default="row",
         help="Unit to restore. With `row`, any later change to a row is a conflict. With `column`, an update is "
         "undone only in the columns that it changed, and later changes to other columns are kept.",
     )
-    tables = option(
+    tables: Callable[[Function], Function] = option(
         "--tables",
         type=PATTERNS,
         default=None,
