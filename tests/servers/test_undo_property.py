@@ -49,10 +49,17 @@ class Subject:
         self.table = replace(self.table, keys=["rid INT NOT NULL", "note INT", *self.table.keys])
 
     @property
-    def has_unstable_key(self):
-        """Whether every update changes the table's key, which makes any later update a conflict."""
-        keys = " ".join(key for key in self.table.keys if key.startswith(("PRIMARY", "UNIQUE")))
-        return any("ON UPDATE" in column.attributes and quoted(column.name) in keys for column in self.written)
+    def has_timestamp_in_key(self):
+        """Whether every update changes a unique key, so that updates conflict with each other."""
+        return self._uses_timestamp(key for key in self.table.keys if key.startswith(("PRIMARY", "UNIQUE")))
+
+    @property
+    def has_timestamp_in_expression(self):
+        return self._uses_timestamp(column.sql for column in self.table.columns if column.generated)
+
+    def _uses_timestamp(self, clauses):
+        text = " ".join(clauses)
+        return any("ON UPDATE" in column.attributes and quoted(column.name) in text for column in self.written)
 
     def insert(self, rid, values):
         names = ", ".join(quoted(column.name) for column in self.written)
@@ -97,6 +104,8 @@ def test_rows_without_conflicts_equal_a_server_without_the_mistake(source, copy,
             query(connection, "USE app")
         subjects = []
         for subject in map(Subject, random_tables(number, count, tuple(query(live, COLLATIONS)))):
+            if subject.has_timestamp_in_key:
+                continue
             # Skip tables that the server rejects, such as those with a VECTOR column on MySQL 8.4.
             with suppress(mysql.connector.Error):
                 for connection in (live, spared):
@@ -200,7 +209,7 @@ def test_bad_deploy_among_other_writes_and_ddl_equals_a_server_without_it(source
         on_both("USE app")
         subjects = []
         for subject in map(Subject, random_tables(number, count, tuple(query(live, COLLATIONS)))):
-            if subject.has_unstable_key:
+            if subject.has_timestamp_in_key or subject.has_timestamp_in_expression:
                 continue
             with suppress(mysql.connector.Error):
                 for connection in (live, spared):
