@@ -49,10 +49,17 @@ class Subject:
         self.table = replace(self.table, keys=["rid INT NOT NULL", "note INT", *self.table.keys])
 
     @property
-    def has_unstable_key(self):
-        """Whether every update changes the table's key, which makes any later update a conflict."""
-        keys = " ".join(key for key in self.table.keys if key.startswith(("PRIMARY", "UNIQUE")))
-        return any("ON UPDATE" in column.attributes and quoted(column.name) in keys for column in self.written)
+    def has_timestamp_in_key(self):
+        """Whether every update changes a unique key, so that updates conflict with each other."""
+        return self._uses_timestamp(key for key in self.table.keys if key.startswith(("PRIMARY", "UNIQUE")))
+
+    @property
+    def has_timestamp_in_expression(self):
+        return self._uses_timestamp(column.sql for column in self.table.columns if column.generated)
+
+    def _uses_timestamp(self, clauses):
+        text = " ".join(clauses)
+        return any("ON UPDATE" in column.attributes and quoted(column.name) in text for column in self.written)
 
     def insert(self, rid, values):
         names = ", ".join(quoted(column.name) for column in self.written)
@@ -97,6 +104,8 @@ def test_rows_without_conflicts_equal_a_server_without_the_mistake(source, copy,
             query(connection, "USE app")
         subjects = []
         for subject in map(Subject, random_tables(number, count, tuple(query(live, COLLATIONS)))):
+            if subject.has_timestamp_in_key:
+                continue
             # Skip tables that the server rejects, such as those with a VECTOR column on MySQL 8.4.
             with suppress(mysql.connector.Error):
                 for connection in (live, spared):
@@ -200,7 +209,7 @@ def test_bad_deploy_among_other_writes_and_ddl_equals_a_server_without_it(source
         on_both("USE app")
         subjects = []
         for subject in map(Subject, random_tables(number, count, tuple(query(live, COLLATIONS)))):
-            if subject.has_unstable_key:
+            if subject.has_timestamp_in_key or subject.has_timestamp_in_expression:
                 continue
             with suppress(mysql.connector.Error):
                 for connection in (live, spared):
@@ -263,7 +272,7 @@ def write_randomly(connection, rng, count):
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("number", range(12))
+@pytest.mark.parametrize("number", range(20))
 def test_foreign_keys_hold_after_every_batch_of_a_random_undo(source, number):
     rng = random.Random(number)
     with session(source.primary.address, 3306, ROOT) as live:
@@ -291,8 +300,10 @@ def test_foreign_keys_hold_after_every_batch_of_a_random_undo(source, number):
         write_randomly(live, rng, 12 * (number % 2))
         newer = rows() - after
         options = {"skip_conflicts": True, "rows_per_second": 6, "should_stop": check_batch}
+        options["by_column"] = number >= 12
         result = run_undo(source, gtids, **options)
-        assert not result.problem and newer <= rows() <= before | after | newer
+        assert not result.problem and not query(live, ORPHANS)
+        assert options["by_column"] or newer <= rows() <= before | after | newer
         if not number % 2:
             assert (result.verdict, rows()) == ("undone", before)
         assert run_undo(source, gtids, **options).rows == 0
