@@ -102,8 +102,7 @@ def scope_options(function: Function) -> Function:
         help="Comma-separated tables to undo (schema.table); * and ? are wildcards. Changes to other tables are "
         "kept. By default, all tables are undone.",
     )
-    function = level(tables(function))
-    return function
+    return level(tables(function))
 
 
 @dataclass(frozen=True)
