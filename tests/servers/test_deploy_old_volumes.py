@@ -190,7 +190,8 @@ def test_scale_cluster_adopts_a_server_added_on_an_old_volume(monkeypatch: pytes
     kube = SimpleNamespace(namespace="x", patch_cluster=lambda *_: None, all=lambda _: claims, cluster=lambda _: found)
     kube.annotate = kube.patch_cluster
     group = SimpleNamespace(primary=None, member_in_pod=lambda _: None, summary=lambda: "1/1 ONLINE")
-    alone, waited = SimpleNamespace(topology=group, cluster=Cluster({"spec": {"instances": 2}})), list[str]()
+    alone = SimpleNamespace(topology=group, servers=[], cluster=Cluster({"spec": {"instances": 2}}))
+    waited = []
     monkeypatch.setattr(scale, "wait_until", lambda *given, **_: waited.append(given[3](alone)) or alone)
     monkeypatch.setattr(OldVolumes, "adopt", lambda old, _: f"the operator in {', '.join(old.pods)}")
     scale.apply_action(cast(Kube, kube), "demo", ROOT, Action("add-server", 2, "demo-1"), 60)
