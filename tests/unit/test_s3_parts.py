@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import io
 import os
 import random
@@ -83,6 +84,20 @@ def test_all_parts_of_an_object_have_one_size(bucket: Bucket, encrypted: bool, l
         stored = bucket.client.objects["x"]
         assert len(stored) == upload.size
         assert (decrypt(cipher, "x", stored) if encrypted else stored) == content
+
+
+@pytest.mark.parametrize("encrypted", [False, True])
+def test_caller_can_reuse_its_buffer_after_a_write(bucket: Bucket, encrypted: bool) -> None:
+    cipher = Cipher.new(Keyring(Key.parse("k" * 43 + "=", "")), "demo-1")
+    upload = Upload(bucket, "x", cipher.sealer if encrypted else None)
+    blocks, buffer = [os.urandom(70_000) for _ in range(10)], bytearray()
+    for block in blocks:
+        buffer[:] = block
+        upload.write(buffer)
+    upload.finish()
+    stored = bucket.client.objects["x"]
+    assert (decrypt(cipher, "x", stored) if encrypted else stored) == b"".join(blocks)
+    assert upload.sha256 == hashlib.sha256(stored).hexdigest()
 
 
 def test_the_thousandth_part_is_no_larger_than_the_first(bucket: Bucket) -> None:

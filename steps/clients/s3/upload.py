@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import io
+from collections import deque
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 
@@ -52,6 +53,36 @@ class _Bucket(Protocol):
     def crc32_argument(self, content: bytes) -> dict[str, str]: ...
 
 
+class _Queue:
+    """A queue of bytes that copies them only once, when they are taken."""
+
+    def __init__(self) -> None:
+        self._blocks: deque[memoryview] = deque()
+        self._size = 0
+
+    def __len__(self) -> int:
+        return self._size
+
+    def add(self, content: bytes) -> None:
+        if content:
+            # `bytes` copies only a mutable buffer, which the caller might reuse.
+            self._blocks.append(memoryview(bytes(content)))
+            self._size += len(self._blocks[-1])
+
+    def take(self, size: int) -> bytes:
+        """Remove and return the first `size` bytes, or all bytes if there are fewer."""
+        taken = []
+        while size and self._blocks:
+            block = self._blocks.popleft()
+            if len(block) > size:
+                self._blocks.appendleft(block[size:])
+                block = block[:size]
+            taken.append(block)
+            size -= len(block)
+            self._size -= len(block)
+        return b"".join(taken)
+
+
 class Upload:
     """A streaming upload of one object that keeps at most one part in memory.
 
@@ -69,7 +100,7 @@ class Upload:
         self.bucket, self.key = bucket, key
         self.size = 0
         self._sha256 = hashlib.sha256()
-        self._plain, self._buffer = bytearray(), bytearray()
+        self._plain, self._buffer = _Queue(), _Queue()
         self._part_bytes = bucket.part_bytes
         self._new_sealer = sealer
         self._sealer: Sealer | None = None
@@ -93,9 +124,9 @@ class Upload:
     def write(self, content: bytes) -> None:
         """Append content to the object. Raise StepError if S3 rejects a part or the object has too many parts."""
         if self._new_sealer is None:
-            self._buffer += content
+            self._buffer.add(content)
         else:
-            self._plain += content
+            self._plain.add(content)
             if self.begun or len(self._plain) >= self._part_bytes:
                 self._seal(last=False)
         while len(self._buffer) >= self._part_bytes:
@@ -146,16 +177,14 @@ class Upload:
         if self._sealer is None:
             assert self._new_sealer is not None
             self._sealer = self._new_sealer(self.key)
-        plain, self._plain = memoryview(self._plain), bytearray()
-        for offset in range(0, len(plain), SEND_BYTES):
-            self._buffer += self._sealer.seal(bytes(plain[offset : offset + SEND_BYTES]), False)
+        while block := self._plain.take(SEND_BYTES):
+            self._buffer.add(self._sealer.seal(block, False))
         if last:
-            self._buffer += self._sealer.seal(b"", True)
+            self._buffer.add(self._sealer.seal(b"", True))
 
     def _take_buffered(self, size: int) -> bytes:
         """Remove `size` bytes from the buffer and return them, updating the object's digest and size."""
-        content = bytes(memoryview(self._buffer)[:size])
-        del self._buffer[:size]
+        content = self._buffer.take(size)
         self._sha256.update(content)
         self.size += len(content)
         return content
