@@ -54,6 +54,13 @@ A stage that would need more objects uses larger ones instead.
 """
 READ_SECONDS = 600.0
 
+_COMPRESSION = zstandard.ZstdCompressionParameters.from_level(1, window_log=20, hash_log=12, min_match=6)
+"""zstd level 1 with a hash table of 16 KiB instead of 64 KiB, which fits in a CPU's first-level cache.
+
+Compression takes the largest share of a backup's CPU time. The negative levels are faster still, but they omit Huffman
+coding, which makes tables with text up to 40% larger.
+"""
+
 _OPENING = struct.pack("<II", protocol.VERSION, 300 | 1 << 31)
 """The first two fields of an INIT or ATTACH request: the protocol version and the DDL timeout.
 
@@ -312,7 +319,7 @@ class _Object:
         self.size = self._used = 0
         self._store, self._upload = store, store.upload(name)
         self._frame = memoryview(b"")
-        self._compressor = zstandard.ZstdCompressor(level=1)
+        self._compressor = zstandard.ZstdCompressor(compression_params=_COMPRESSION)
         self._is_finished = False
 
     @property
