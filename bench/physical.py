@@ -1,9 +1,11 @@
 """Compares physical backups with dumps and with a native ``CLONE INSTANCE``, on the same data in one run.
 
-Each Tiphys operation runs in its own process, so that its CPU time and peak memory can be measured. A clone's time
-includes the start of the server on the cloned directory.
+Each Tiphys operation runs in its own process, so that its CPU time and peak memory can be measured. A backup's time
+includes the start of that process, and is compared with the native clone alone. A restore's time includes the start of
+the server on the cloned directory, and is compared with the native clone and the same start.
 
-Usage: ``python bench/physical.py [--megabytes 3000] [--copies 1] [--tables 0] [--physical-only]``.
+Usage: ``python bench/physical.py [--megabytes 3000] [--copies 1] [--tables 0] [--physical-only | --backup-only]
+[--baseline FOLDER]``.
 It starts its own servers and prints one JSON line.
 """
 
@@ -34,23 +36,33 @@ from physical_help import CLONING, COPY, DONOR, KEY, REPLICA, SOURCE, clone_from
 
 from steps.clients.mysql.connection import query, session
 
-PRELUDE = """
-import atexit, os, sys, time
+IMPORTS = """
 from steps.backups.encryption import Keyring
 from steps.backups.dumps.source import S3Source
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket
+"""
+RELEASED_IMPORTS = """
+from steps.backup.step import Member, Selection, Topology, back_up
+from steps.dumps.encryption import Keyring
+from steps.mysql.connection import Credentials
+from steps.s3.bucket import Bucket
+"""
+PRELUDE = """
+import atexit, os, sys, time
 address, root, name = sys.argv[1], Credentials("root", os.environ["MYSQL_PWD"]), sys.argv[2]
 bucket = Bucket.from_environment()
 atexit.register(lambda: print(time.process_time(), repr(open("/proc/self/status").read())))
 """
-BACK_UP = """
+BACKUP_IMPORTS = """
 from steps.backups.dumps.server_schema import Selection
 from steps.cluster.topology import Member, Topology
 from steps.runbooks.backup.step import back_up
+"""
+BACK_UP = """
 member = Member("id", address, 3306, "ONLINE", "PRIMARY", "", "bench-0", address)
 print(back_up(Topology(name, 1, (member,), member, True), root, bucket, "bench", Selection(), parallel=4,
-    keyring=Keyring.read(os.environ), physical=name == "physical")[0].name, flush=True)
+    keyring=Keyring.read(os.environ), physical=name != "logical")[0].name, flush=True)
 """
 SERVE = """
 from steps.backups.physical.donor import PhysicalBackup, serve
@@ -73,6 +85,7 @@ def server_cpu(server: Server) -> float:
 
 @contextmanager
 def measured(result: dict[str, Any], **servers: Server) -> Iterator[None]:
+    os.sync()  # Otherwise, this operation would compete with the writes of the previous one.
     started, before = time.monotonic(), {name: server_cpu(server) for name, server in servers.items()}
     yield
     result["seconds"] = round(time.monotonic() - started, 2)
@@ -80,10 +93,13 @@ def measured(result: dict[str, Any], **servers: Server) -> Iterator[None]:
 
 
 @contextmanager
-def step(result: dict[str, Any], code: str, *arguments: str) -> Iterator[str]:
-    """Run Python `code` in a subprocess, yield its first line of output, and record its CPU time and peak memory."""
-    command = [sys.executable, "-c", PRELUDE + code, *arguments]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+def step(result: dict[str, Any], code: str, *arguments: str, release: Path | None = None) -> Iterator[str]:
+    """Run Python `code` in a subprocess, yield its first line of output, and record its CPU time and peak memory.
+
+    If `release` is given, the subprocess imports `steps` from that folder.
+    """
+    command = [sys.executable, "-c", (RELEASED_IMPORTS if release else IMPORTS) + PRELUDE + code, *arguments]
+    with subprocess.Popen(command, cwd=release, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         yield process.stdout.readline().strip()
         process.stdin.close()
         usage = process.stdout.read()
@@ -135,8 +151,21 @@ def copy_orders(source: Server, name: str) -> None:
 @click.option("--copies", default=1, help="Number of copies of the table.")
 @click.option("--tables", default=0, help="Number of additional empty tables.")
 @click.option("--physical-only", is_flag=True, help="Skip the dump and the native clone. This needs half the disk.")
-def main(megabytes: int, copies: int, tables: int, physical_only: bool) -> None:
+@click.option("--backup-only", is_flag=True, help="Measure only the physical backup and the native clone.")
+@click.option(
+    "--baseline",
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    help="Source folder of an earlier release, whose physical backup is also measured.",
+)
+def main(
+    megabytes: int, copies: int, tables: int, physical_only: bool, backup_only: bool, baseline: Path | None
+) -> None:
     """Measure the backup and restore of a dump and of a physical backup, and also a native clone."""
+    if physical_only and backup_only:
+        raise click.UsageError("Use either --physical-only or --backup-only.")
+    if baseline and not (baseline / "steps").is_dir():
+        raise click.UsageError(f"{baseline} has no folder `steps`. Extract a release into it with `git archive`.")
+    with_dump = not (physical_only or backup_only)
     results: dict[str, Any] = defaultdict(dict)
     settings = CLONING + f"innodb_buffer_pool_size={max(128, min(megabytes, 1024))}M\n"
     with (
@@ -153,9 +182,10 @@ def main(megabytes: int, copies: int, tables: int, physical_only: bool) -> None:
             return sql(address, count) + sql(address, f"CHECKSUM TABLE bench.{filled[-1]}")
 
         expected, backups = contents(SOURCE), {}
-        for kind in ["physical"] if physical_only else ["physical", "logical"]:
-            result = results[f"{kind}_backup"]
-            with measured(result, server=source), step(result, BACK_UP, SOURCE, kind) as backups[kind]:
+
+        def back_up(kind: str, release: Path | None = None) -> None:
+            result, code = results[f"{kind}_backup"], BACK_UP if release else BACKUP_IMPORTS + BACK_UP
+            with measured(result, server=source), step(result, code, SOURCE, kind, release=release) as backups[kind]:
                 pass
             result["stored_mb"] = round(sum(bucket.keys(f"backups/{backups[kind]}/").values()) / 1e6)
 
@@ -168,13 +198,24 @@ def main(megabytes: int, copies: int, tables: int, physical_only: bool) -> None:
                 results[name]["seconds_until_started"] = round(time.monotonic() - started, 2)
                 assert contents(COPY) == expected
 
+        back_up("physical")
+        backup = results["physical_backup"]
+        if baseline:
+            back_up("baseline", baseline)
+            for figure in ("seconds", "step_cpu", "stored_mb"):
+                ratio = backup[figure] / results["baseline_backup"][figure]
+                results["backup_relative_to_baseline"][figure] = round(ratio, 2)
+        if with_dump:
+            back_up("logical")
         if physical_only:
             sql(SOURCE, *(f"DROP TABLE bench.{name}" for name in filled))
         else:
             clone("native_clone", SOURCE, 3306)
-        with step(results["physical_restore"], SERVE, DONOR, backups["physical"]):
-            clone("physical_restore", DONOR, 3307)
-        if not physical_only:
+            results["backup_relative_to_native"] = round(backup["seconds"] / results["native_clone"]["seconds"], 2)
+        if not backup_only:
+            with step(results["physical_restore"], SERVE, DONOR, backups["physical"]):
+                clone("physical_restore", DONOR, 3307)
+        if with_dump:
             result = results["logical_restore"]
             with measured(result, server=target), step(result, LOAD, REPLICA, backups["logical"]):
                 pass
