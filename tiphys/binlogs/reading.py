@@ -16,7 +16,8 @@ import click
 
 from steps.backups.binlogs.archive.bundles import Fetched
 from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive, Piece, iso
-from steps.backups.binlogs.archive.layout import Archive, Extent, archives_of
+from steps.backups.binlogs.archive.incomplete import lenient_archives_of
+from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.archive.piece_file import open_file, open_piece
 from steps.backups.binlogs.archive.prefetch import fetch_pieces
 from steps.backups.encryption import SECRET, VARIABLES, Keyring
@@ -46,10 +47,10 @@ def read_extents(bucket: Bucket, namespace: str, cluster: str) -> tuple[list[Ext
     """Return a cluster's readable binlog histories, newest first, and the errors from any damaged histories."""
     extents, damage = [], list[str]()
     with _collecting_damage(damage):
-        for archive in archives_of(bucket, namespace, cluster, damage):
+        for archive in lenient_archives_of(bucket, namespace, cluster, damage):
             with _collecting_damage(damage):
                 extents.append(archive.extent())
-    return extents, damage + [extent.damage for extent in extents if extent.damage]
+    return extents, damage + [problem for extent in extents for problem in (extent.damage, extent.shortfall) if problem]
 
 
 def no_archive(bucket: Bucket, namespace: str, cluster: str) -> ToolError:
@@ -76,6 +77,9 @@ class ArchiveReader:
         if not extents:
             raise ToolError(self.damage[0]) if self.damage else no_archive(bucket, api.namespace, cluster)
         self._api, self._extents = api, extents[::-1]
+        # A history that stops early is complete up to there, so a search only warns about it.
+        self._shortfalls = [extent.shortfall for extent in extents if extent.shortfall]
+        self.damage = [problem for problem in self.damage if problem not in self._shortfalls]
         self._definitions = {
             extent.archive.history.id: Definitions(DdlLog(extent, self._keyring_for), lambda: self._keyring, live)
             for extent in extents
@@ -92,7 +96,7 @@ class ArchiveReader:
         return warnings
 
     def gap_warnings(self, window: Window) -> list[str]:
-        return [
+        return self._shortfalls + [
             f"The archive has a gap: {gap}."
             for extent in self._overlapping(window)
             for gap in extent.last.gaps
@@ -217,7 +221,7 @@ class ArchiveReader:
             problem = (
                 f"nothing is archived from {window}. Check the time zone. The archive covers {self._coverage(window)}."
             )
-            raise ToolError(" ".join([problem, *self.damage]))
+            raise ToolError(" ".join([problem, *self._shortfalls, *self.damage]))
         return extents
 
     def _coverage(self, window: Window) -> str:

@@ -13,6 +13,7 @@ from typing import Any
 
 from steps.backups.catalog.json_head import head_of
 from steps.backups.catalog.manifest import FORMAT, FORMATS, MANIFEST, PHYSICAL, NotADump, is_physical_manifest
+from steps.backups.catalog.missing_files import from_first_intact
 from steps.backups.catalog.origin import (
     BACKUP_NAME,
     NAMESPACE_FIELD,
@@ -393,12 +394,15 @@ def _read_unfinished(bucket: Bucket, name: str, uploads: tuple[OpenUpload, ...])
     return UnfinishedBackup(name, newest, size, keys, uploads, ours, namespace, owner=owner)
 
 
-def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str, *, physical: bool = False) -> S3Source:
+def find_backup(
+    bucket: Bucket, backup: str, cluster: str, namespace: str, *, physical: bool = False, intact: bool = False
+) -> S3Source:
     """Return the source for a named backup, or for the cluster's newest backup if the name is ``latest``.
 
     ``latest`` selects the newest snapshot of the cluster in this namespace. Partial backups (made with `include`) are
     considered only if the cluster has no full backup. Unless `physical` is true, ``latest`` skips physical backups, and
-    a physical backup that is requested by name is refused.
+    a physical backup that is requested by name is refused. If `intact` is true, ``latest`` also skips backups that lack
+    files. A verification does not set it, because it must report the missing files.
 
     Raises:
         BadParameters: The backup does not exist.
@@ -409,6 +413,8 @@ def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str, *, ph
         for name, reason in catalog.unreadable.items():
             log("backup-unreadable", backup=name, why=reason)
         if candidates := catalog.latest(cluster, namespace, physical=physical):
+            if intact:
+                candidates = from_first_intact(bucket, candidates)
             if (owner := candidates[0].owner) and catalog.installation not in ("", owner):
                 log("warning-given", message=f"`latest` is a backup of installation {owner}, as this one has none.")
             return S3Source(bucket, backup_prefix(candidates[0].name))

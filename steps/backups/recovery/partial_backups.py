@@ -8,6 +8,7 @@ from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.archive.spans import gtids_of
 from steps.backups.binlogs.replay.plan import holds_more
 from steps.backups.catalog.listing import FAIL, Backup
+from steps.backups.catalog.missing_files import has_all_files
 from steps.clients.s3.bucket import Bucket
 from steps.core.log import log
 
@@ -32,7 +33,8 @@ def best_of_latest(bucket: Bucket, backups: Sequence[Backup]) -> Backup:
             for candidate in same
             if not any(f and f.after < newest.begin and candidate.begin < f.found for f in forks)
         ]
-    return min(same, key=lambda candidate: len(candidate.exclude), default=newest)
+    same.sort(key=lambda candidate: len(candidate.exclude))
+    return next((candidate for candidate in same if has_all_files(bucket, candidate.name)), newest)
 
 
 def log_choice(chosen: Backup, backups: Sequence[Backup]) -> None:

@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
-from steps.backups.binlogs.archive.history_choice import check_unambiguous
+from steps.backups.binlogs.archive.documents import DamagedArchive
+from steps.backups.binlogs.archive.history_choice import NothingToReplay, check_unambiguous
+from steps.backups.binlogs.archive.incomplete import lenient_archives_of
 from steps.backups.binlogs.archive.installations import recovery_sources
-from steps.backups.binlogs.archive.layout import archives_of
+from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.binlogs.replay.plan import NotArchivedYet, RecoveryPlan, RecoveryTarget, plan_recovery
 from steps.backups.binlogs.values import parse_gtid, parse_gtids, parse_moment
 from steps.backups.catalog.foreign_dumps import is_foreign
-from steps.backups.catalog.listing import find_backup, read_catalog
+from steps.backups.catalog.listing import Backup, find_backup, read_catalog
+from steps.backups.catalog.missing_files import from_first_intact, has_all_files
 from steps.backups.encryption import Keyring
+from steps.backups.recovery.last_reachable import last_reachable_advice
 from steps.backups.recovery.partial_backups import log_choice
 from steps.backups.recovery.source_cluster import check_not_forked, find_source, warn_if_stale
 from steps.clients.s3.bucket import Bucket
@@ -88,6 +92,7 @@ def find_plan(
     kube: Kube | None = None,
     into: str = "",
     physical: Collection[str] = (),
+    parameters: Mapping[str, str] | None = None,
 ) -> RecoveryPlan:
     """Plan a recovery from the named backup, or from the cluster's most suitable backup if `backup` is ``latest``.
 
@@ -96,6 +101,7 @@ def find_plan(
         kube: Used to check whether the source cluster was recreated, or has diverged from its binlog archive.
         into: The name of the cluster to recover into.
         physical: The names of the physical backups that may be used.
+        parameters: The parameters of the restore, for the command that an error suggests.
 
     Raises:
         StepError: The backup does not exist, or the binlog archive does not cover the range from the backup to the
@@ -125,18 +131,37 @@ def find_plan(
         # The target cluster was deleted and recreated under the same name.
         # Use only the backups and binlogs from before the cluster was recreated.
         backups, ignored, created = earlier, created, None
-    for _ in poll(ARCHIVER_SECONDS, interval=1):
-        archives = [item for item in archives_of(bucket, namespace, cluster) if not item.history.is_of_cluster(ignored)]
-        archives = [item for item in archives if item.history.name not in foreign]
-        if backup == "latest":
-            check_unambiguous(archives, backups, target.named)
-        try:
-            plan = plan_recovery(bucket, backups, target, Keyring.read(os.environ), archives, created)
-            break
-        except NotArchivedYet as error:
-            not_archived = error
-    else:
+    if backup == "latest":
+        backups = from_first_intact(bucket, backups)
+    keyring = Keyring.read(os.environ)
+
+    def read_archives() -> list[Archive]:
+        archives = lenient_archives_of(bucket, namespace, cluster)
+        archives = [item for item in archives if not item.history.is_of_cluster(ignored)]
+        return [item for item in archives if item.history.name not in foreign]
+
+    def plan_when_archived(candidates: list[Backup]) -> RecoveryPlan:
+        for _ in poll(ARCHIVER_SECONDS, interval=1):
+            archives = read_archives()
+            if backup == "latest":
+                check_unambiguous(archives, candidates, target.named)
+            try:
+                return plan_recovery(bucket, candidates, target, keyring, archives, created)
+            except NotArchivedYet as error:
+                not_archived = error
         raise not_archived
+
+    try:
+        plan = plan_when_archived(backups)
+        while plan.backup != backups[0] and not has_all_files(bucket, plan.backup.name):
+            backups = [item for item in backups if item != plan.backup]
+            plan = plan_when_archived(backups)
+    except (DamagedArchive, NotArchivedYet, NothingToReplay) as error:
+        if not (into and target.is_latest) or target.skip:
+            raise
+        given = {"cluster": into, **(parameters or {})}
+        advice = last_reachable_advice(bucket, backups, read_archives(), keyring, given)
+        raise type(error)(f"{error} {advice}") from error
     if target.is_latest:
         extent = plan.archive.extent()
         if kube and source and not ignored:

@@ -10,6 +10,7 @@ import click
 
 from steps.backups.catalog.foreign_dumps import is_foreign
 from steps.backups.catalog.manifest import PHYSICAL
+from steps.backups.catalog.missing_files import from_first_intact
 from steps.backups.dumps.metadata import RestorePlan, read_plan
 from steps.backups.like import like, read_source
 from steps.backups.loading.cloning import can_start_alone, is_worth_cloning
@@ -171,9 +172,13 @@ def find_backup(
             backup = request.first_choice(request.current_primary(kube, existing), existing, parameters)
         candidates = [] if is_foreign(backup) else new.candidates(backup, from_cluster or cluster)
         physical = [item.name for item in candidates if item.physical]
+        if physical and backup == "latest" and not recovery_target:
+            candidates = from_first_intact(bucket, candidates)
         if recovery_target:
             origin = from_cluster or cluster
-            recovery = find_plan(bucket, backup, origin, namespace, recovery_target, kube, cluster, physical)
+            recovery = find_plan(
+                bucket, backup, origin, namespace, recovery_target, kube, cluster, physical, parameters
+            )
             backup, replayed = recovery.backup.name, len(recovery.gtids)
         elif candidates and candidates[0].physical:
             backup = candidates[0].name

@@ -161,7 +161,7 @@ def resolve(
     if is_foreign(backup):
         source = find_foreign(kube, bucket, backup)
     else:
-        source = find_backup(bucket, backup, from_cluster or cluster, kube.namespace)
+        source = find_backup(bucket, backup, from_cluster or cluster, kube.namespace, intact=True)
     folder = source.prefix.rstrip("/").rpartition("/")[2]
     ours = source.place == S3Source(bucket, backup_prefix(folder)).place
     if not (ours and _is_partial(bucket, folder)):

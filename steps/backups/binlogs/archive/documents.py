@@ -22,6 +22,10 @@ class DamagedArchive(StepError):
     """An object in the archive is missing or has changed since it was written."""
 
 
+class MissingManifest(DamagedArchive):
+    """The manifest of a binlog piece does not exist."""
+
+
 def iso(time: datetime) -> str:
     return time.astimezone(UTC).isoformat(timespec="microseconds").replace("+00:00", "Z")
 

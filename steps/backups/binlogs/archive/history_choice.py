@@ -13,6 +13,10 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.core.errors import Refused
 
 
+class NothingToReplay(Refused):
+    """No binlog history continues from any of the backups."""
+
+
 def choose_history(
     archives: Sequence[Archive], backups: Sequence[Backup], until: datetime | None, named: GtidSet
 ) -> Extent:
@@ -30,24 +34,27 @@ def choose_history(
     """
     if until:
         archives = [archive for archive in archives if archive.history.created <= until][:1] or archives[-1:]
-    extents = [
-        archive.extent() for archive in archives if any(belongs_to(backup, archive.history) for backup in backups)
-    ]
+    extents = []
+    # Read an older history only if it is needed, so that its missing objects do not affect the newer ones.
+    for archive in archives:
+        if any(belongs_to(backup, archive.history) for backup in backups):
+            extents.append(archive.extent())
+            if _archived(extents[-1]).contains(named):
+                return extents[-1]
     if extents:
-        return next((extent for extent in extents if _archived(extent).contains(named)), extents[0])
+        return extents[0]
     name = f"{backups[0].namespace}/{backups[0].cluster}"
     if fork := next(filter(None, (archive.history.begun_by or archive.history.ended_by for archive in archives)), None):
         problem = (
             f"the history of {name} forked {fork}. No binlog archive covers the period from the chosen backup to "
             "this target. Run `tiphys binlogs status` to see the recoverable periods"
         )
-    else:
-        problem = (
-            f"no binlog archive can be replayed on a backup of {name}. Point-in-time recovery requires the label "
-            'tiphys.dev/binlogs: "on" and a backup created without `include`. Omit `until` to restore only the '
-            "backup"
-        )
-    raise Refused.because([problem])
+        raise Refused.because([problem])
+    problem = (
+        f"no binlog archive can be replayed on a backup of {name}. Point-in-time recovery requires the label "
+        'tiphys.dev/binlogs: "on" and a backup created without `include`. Omit `until` to restore only the backup'
+    )
+    raise NothingToReplay.because([problem])
 
 
 def check_is_current(

@@ -27,6 +27,7 @@ from steps.backups.binlogs.archive.documents import (
     DamagedArchive,
     Document,
     History,
+    MissingManifest,
     Piece,
     Status,
     T,
@@ -130,7 +131,7 @@ class Archive:
         try:
             return _read(self.bucket, key, Piece.parse)
         except ObjectNotFound:
-            raise DamagedArchive(
+            raise MissingManifest(
                 f"The binlog archive is missing {key}. Restore it from a copy of the bucket, or create a new backup."
             ) from None
 
@@ -225,7 +226,8 @@ class Archive:
 class Extent:
     """The first and last piece (archived binlog segment) of a binlog history, and the archiver's status.
 
-    If unreadable pieces precede `first`, `damage` contains the error message.
+    If unreadable pieces precede `first`, `damage` contains the error message. If the status names pieces after `last`
+    that are missing, `shortfall` says where the archive stops. Only `LenientArchive` returns such an extent.
     """
 
     archive: Archive
@@ -233,6 +235,7 @@ class Extent:
     last: Piece
     status: Status | None
     damage: str = ""
+    shortfall: str = ""
 
     @property
     def begin(self) -> datetime:

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from contextlib import closing
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from steps.backups.binlogs.archive.documents import DamagedArchive, Piece, iso
 from steps.backups.binlogs.archive.history_choice import (
+    NothingToReplay,
     check_is_current,
     choose_history,
     is_known_to_precede,
     target_span,
 )
+from steps.backups.binlogs.archive.incomplete import small_file
 from steps.backups.binlogs.archive.layout import Archive, Extent, archives_of
 from steps.backups.binlogs.archive.piece_file import cipher_of, open_piece
 from steps.backups.binlogs.archive.prefetch import fetch_pieces
@@ -202,6 +204,11 @@ def _check_coverage(extent: Extent, newest: Backup, target: RecoveryTarget) -> N
     """Refuse a recovery target if the binlog archive does not cover everything before it."""
     ends = f"the binlog archive of {extent.archive.history.cluster} ends at {iso(extent.complete_until)}"
     fork = extent.archive.history.ended_by
+    is_later = target.until > extent.complete_until if target.until else target.is_latest
+    if extent.shortfall and (is_later or target.named - extent.last.known):
+        raise DamagedArchive(
+            f"{extent.shortfall} Nothing was changed. Copy the missing objects, or choose an earlier target."
+        )
     if fork and target.until and target.until > extent.complete_until:
         raise Refused.because(
             [f"{ends}, because its history forked {fork}. Choose a time no later than the end of the archive"]
@@ -227,13 +234,21 @@ def _check_coverage(extent: Extent, newest: Backup, target: RecoveryTarget) -> N
             )
 
 
-def _commits(archive: Archive, piece: Piece, keyring: Keyring | None) -> Iterator[Commit]:
+def commits_of(archive: Archive, piece: Piece, keyring: Keyring | None) -> Iterator[Commit]:
+    """Yield the transactions of a binlog piece in the order of its file."""
     # If a binlog piece has only one transaction, read its commit time from the manifest. The file may be huge.
     if len(piece.gtids) == 1 and piece.last_commit:
         yield Commit(next(iter(piece.gtids)), piece.last_commit)
     elif piece.file:
-        with open_piece(archive.bucket, piece, keyring) as reader:
+        with open_piece(archive.bucket, piece, keyring, small_file(archive, piece)) as reader:
             yield from (Commit(transaction.gtid, transaction.committed) for transaction in reader.transactions())
+
+
+def _first_commit(archive: Archive, number: int, keyring: Keyring | None) -> Commit | None:
+    """Return the first transaction of a piece after the target, or None if the piece is empty or unreadable."""
+    with suppress(DamagedArchive):
+        return next(commits_of(archive, archive.piece(number), keyring), None)
+    return None
 
 
 def _split_at_target(
@@ -246,18 +261,22 @@ def _split_at_target(
     if not target.is_reached_by(piece):
         return piece.known, None
     if target.gtid and target.gtid not in piece.gtids:
+        if piece.number > extent.first.number:
+            extent.archive.piece(piece.number - 1)  # Raise an error if the search passed over an unreadable manifest.
         return GtidSet(), None  # The recovery target predates the binlog archive.
     if not piece.file:
         return piece.known - piece.gaps[-1].gtids if piece.gaps else GtidSet(), None
+    if target.until and piece.first_commit and piece.first_commit > target.until:
+        return piece.before, _first_commit(extent.archive, piece.number, keyring)
     included: list[Gtid] = []
-    for commit in _commits(extent.archive, piece, keyring):
+    for commit in commits_of(extent.archive, piece, keyring):
         too_late = target.until is not None and commit.time > target.until
         if too_late or commit.gtid == target.before_gtid or included[-1:] == [target.until_gtid]:
             return piece.before | GtidSet.of(included), commit
         included.append(commit.gtid)
     if piece.number == extent.last.number:
         return piece.known, None
-    return piece.known, next(_commits(extent.archive, extent.archive.piece(piece.number + 1), keyring), None)
+    return piece.known, _first_commit(extent.archive, piece.number + 1, keyring)
 
 
 def _choose_backups(
@@ -278,7 +297,7 @@ def _choose_backups(
     ]
     if not usable:
         point = "the transactions in skip-gtid" if target.skip else "that time"
-        raise Refused.because(
+        raise NothingToReplay.because(
             [f"the archive cannot be replayed on any backup from before {point}. {_recovery_advice(extent, backups)}"]
         )
     intact = [backup for backup in usable if backup.verdict != FAIL]
@@ -300,9 +319,31 @@ def _recovery_advice(extent: Extent, backups: Sequence[Backup]) -> str:
 def _survey(archive: Archive, numbers: range, wanted: GtidSet, keyring: Keyring | None) -> tuple[int, Commit | None]:
     """Check that the archive has the `wanted` transactions. Return the largest transaction size and the last commit."""
     largest, last = survey(archive, numbers, wanted, keyring)
-    return largest, [commit for commit in _commits(archive, last, keyring) if commit.gtid in wanted][
-        -1
-    ] if last else None
+    if last is None:
+        return largest, None
+    return largest, [commit for commit in commits_of(archive, last, keyring) if commit.gtid in wanted][-1]
+
+
+def stored_pieces(archive: Archive, numbers: range, wanted: GtidSet) -> Generator[tuple[Piece, bool], None, None]:
+    """Yield the manifests of the pieces that have `wanted` transactions, and whether each piece's file is stored.
+
+    Raises:
+        DamagedArchive: A manifest cannot be read.
+    """
+    listed, sizes = "", dict[str, int]()
+    with (
+        progress("binlog manifests", len(numbers), "pieces") as bar,
+        closing(fetch_pieces(archive, numbers, lambda _: False)) as fetched,
+    ):
+        for item in fetched:
+            if isinstance(item, DamagedArchive):
+                raise item
+            piece, content = item
+            if piece.gtids & wanted:
+                if content is None and listed != (folder := piece.file.rpartition("/")[0] + "/"):
+                    listed, sizes = folder, archive.bucket.keys(folder)
+                yield piece, content is not None or sizes.get(piece.file) == piece.size
+            bar.advance(1)
 
 
 def survey(archive: Archive, numbers: range, wanted: GtidSet, keyring: Keyring | None) -> tuple[int, Piece | None]:
@@ -315,22 +356,11 @@ def survey(archive: Archive, numbers: range, wanted: GtidSet, keyring: Keyring |
         StepError: A piece's key is not in the keyring, or its manifest was modified.
     """
     missing, largest, last = wanted, 0, None
-    listed, sizes = "", dict[str, int]()
-    with (
-        progress("binlog manifests", len(numbers), "pieces") as bar,
-        closing(fetch_pieces(archive, numbers, lambda _: False)) as fetched,
-    ):
-        for item in fetched:
-            if isinstance(item, DamagedArchive):
-                raise item
-            piece, content = item
-            if piece.gtids & wanted:
-                cipher_of(piece, keyring)
-                if content is None and listed != (folder := piece.file.rpartition("/")[0] + "/"):
-                    listed, sizes = folder, archive.bucket.keys(folder)
-                if content is not None or sizes.get(piece.file) == piece.size:
-                    missing, largest, last = missing - piece.gtids, max(largest, piece.largest), piece
-            bar.advance(1)
+    with closing(stored_pieces(archive, numbers, wanted)) as pieces:
+        for piece, is_stored in pieces:
+            cipher_of(piece, keyring)
+            if is_stored:
+                missing, largest, last = missing - piece.gtids, max(largest, piece.largest), piece
     if missing:
         raise DamagedArchive(
             f"The files with {missing} are missing or truncated in {archive.prefix}. Nothing was changed. Restore "

@@ -1,0 +1,55 @@
+"""Keeps `backup=latest` from choosing a backup whose files are not all in the bucket.
+
+Tiphys writes the manifest last, but a copy of the bucket can receive it first. The check takes a listing and a download
+of the manifest, so it is made only for backups that are about to be chosen.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Protocol, TypeVar
+
+from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dumps.layout import InvalidDump, backup_prefix
+from steps.backups.dumps.source import S3Source
+from steps.clients.s3.bucket import Bucket
+from steps.core.errors import StepError
+from steps.core.log import log
+
+
+class _Named(Protocol):
+    @property
+    def name(self) -> str: ...
+
+
+B = TypeVar("B", bound=_Named)
+
+
+def has_all_files(bucket: Bucket, name: str) -> bool:
+    """Return whether every file of a backup is stored with the right size. If not, log that the backup is skipped."""
+    source = S3Source(bucket, backup_prefix(name))
+    try:
+        files = Manifest.parse(source.bucket.get(source.prefix + MANIFEST), physical=True).files
+    except InvalidDump:
+        return True  # The restore reports a damaged manifest when it opens the backup.
+    sizes = source.files()
+    missing = [file for file, entry in files.items() if sizes.get(file) != entry.size]
+    if missing:
+        why = f"It lacks {len(missing)} of its {len(files)} files, such as {missing[0]} (missing or of the wrong size)."
+        log("backup-passed-over", backup=name, why=why)
+    return not missing
+
+
+def from_first_intact(bucket: Bucket, backups: Sequence[B]) -> list[B]:
+    """Return `backups`, which must not be empty, without the leading ones that lack files.
+
+    Raises:
+        StepError: All of the backups lack files.
+    """
+    for index, backup in enumerate(backups):
+        if has_all_files(bucket, backup.name):
+            return list(backups[index:])
+    raise StepError(
+        f"Every backup that `latest` could choose lacks files: {', '.join(backup.name for backup in backups[:3])}"
+        f"{', ...' if backups[3:] else ''}. If {bucket.url()} is a copy, finish copying it. Otherwise, create a backup."
+    )
