@@ -272,5 +272,10 @@ def pod_name(cluster: str, ordinal: int) -> str:
 
 
 def new_password() -> str:
-    """Return a password with 190 bits of entropy. Its prefix satisfies the STRONG policy of validate_password."""
-    return "Ti7-" + secrets.token_urlsafe(24)
+    """Return a password with 190 bits of entropy that satisfies every policy of validate_password.
+
+    The prefix supplies the required character classes. The random characters come in groups of three, because the
+    STRONG policy rejects a dictionary word of four or more characters. The first 32 characters have 126 bits.
+    """
+    random = secrets.token_urlsafe(24)
+    return "-".join(["Ti7", *(random[start : start + 3] for start in range(0, len(random), 3))])

@@ -7,6 +7,7 @@ import secrets
 import string
 from dataclasses import dataclass
 
+from steps.cluster.spec.innodbcluster import new_password
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.metadata import SCHEMA
 from tiphys.local.innodbcluster.sql import Session, SqlError
@@ -31,6 +32,11 @@ def account(secret: dict[str, str], user_key: str, password_key: str) -> Account
 def generated_name(user: str) -> str:
     """Return a user name with a random suffix, as Oracle's operator names its accounts from version 9.3 on."""
     return f"{user}-{''.join(secrets.choice(string.ascii_letters + string.digits) for _ in range(10))}"
+
+
+def generated_password() -> str:
+    """Return a password that satisfies validate_password and fits a replication channel (32 characters)."""
+    return new_password()[:32]
 
 
 def follows_9_3(admin: Account) -> bool:

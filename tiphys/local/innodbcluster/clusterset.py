@@ -5,11 +5,10 @@ The cluster is the ClusterSet's primary cluster and its only member. Replica clu
 
 from __future__ import annotations
 
-import secrets
 import uuid
 
 from tiphys.local.innodbcluster import names
-from tiphys.local.innodbcluster.accounts import Account, Statement
+from tiphys.local.innodbcluster.accounts import Account, Statement, generated_password
 from tiphys.local.innodbcluster.metadata import SCHEMA
 
 TAG_TRANSACTIONS = "/*!80300 SET gtid_next = 'AUTOMATIC:mysqlsh' */"
@@ -21,7 +20,7 @@ SKIP_REPLICA_START = "SET PERSIST_ONLY skip_replica_start = ON"
 
 def replication_account(server_id: int) -> Account:
     """Return the account for replication between clusters, named after the server that creates the ClusterSet."""
-    return Account(f"{names.CLUSTERSET_USER_PREFIX}{server_id:x}", secrets.token_urlsafe(24))
+    return Account(f"{names.CLUSTERSET_USER_PREFIX}{server_id:x}", generated_password())
 
 
 def account_statements(account: Account) -> list[Statement]:

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import base64
-import secrets
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 from steps.clients.kube.api import Object
 from tiphys.local.innodbcluster import names
-from tiphys.local.innodbcluster.accounts import generated_name
+from tiphys.local.innodbcluster.accounts import generated_name, generated_password
 from tiphys.local.innodbcluster.spec import ClusterSpec
 
 
@@ -75,7 +74,7 @@ def secret(spec: ClusterSpec, suffix: str, values: Mapping[str, str]) -> Object:
 
 
 def new_password() -> str:
-    return secrets.token_urlsafe(24)
+    return generated_password()
 
 
 def account_secrets(spec: ClusterSpec) -> list[Object]:
