@@ -124,6 +124,7 @@ class RestorePlan:
         settings: Settings of the source server, or empty if they were not recorded.
         cluster_spec: The stored InnoDBCluster of the source, or None.
         coverage: The filters that the dump was made with.
+        tablespaces: The general tablespaces of a physical backup. A dump has none.
     """
 
     place: str
@@ -137,6 +138,7 @@ class RestorePlan:
     settings: SourceSettings = field(default_factory=SourceSettings)
     cluster_spec: object = None
     coverage: Coverage = COMPLETE
+    tablespaces: tuple[str, ...] = ()
 
     @property
     def scope(self) -> Scope:

@@ -21,7 +21,8 @@ Missing = Collection[tuple[str, str]]
 def load_baseline(
     catalog: Catalog, statements: Statements, dump: RestorePlan, *, invisible_key: bool, missing: Missing
 ) -> None:
-    """Add the schemas, tables, views and grants of a backup to an empty catalog."""
+    """Add the schemas, tables, views, tablespaces and grants of a backup to an empty catalog."""
+    statements.existence.tablespaces.update(dump.tablespaces)
     for schema in dump.schemas:
         parsed = (parse(ddl.sql) for ddl in ddl_reader.statements(schema.ddl))
         definition = next((ddl for ddl in parsed if (ddl.verb, ddl.kind) == ("CREATE", "SCHEMA")), None)

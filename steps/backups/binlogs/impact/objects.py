@@ -22,6 +22,7 @@ class Existence:
     def __init__(self) -> None:
         self.only_in_copy: set[str] = set()
         self.only_in_source: set[str] = set()
+        self.tablespaces: set[str] = set()  # The general tablespaces of the restored copy.
         self._causes: dict[str, Cause] = {}
 
     def conflict(self, step: Step, subject: str, reason: str) -> None:
@@ -76,7 +77,7 @@ class Objects:
 
     def __init__(self, catalog: Catalog, existence: Existence) -> None:
         self._catalog, self._existence = catalog, existence
-        self._tablespaces: set[str] = set()
+        self._tablespaces = existence.tablespaces
 
     def schema(self, step: Step, statement: Statement, server_charset: str) -> Rewrite | None:
         """Analyze CREATE, ALTER or DROP SCHEMA."""
@@ -141,9 +142,9 @@ class Objects:
         return OMIT
 
     def tablespace(self, step: Step, statement: Statement) -> Rewrite | None:
-        """Analyze a tablespace statement. The restored copy has only the tablespaces created after the backup.
+        """Analyze a tablespace statement. It is omitted if the restored copy lacks the tablespace.
 
-        Backups contain no tablespaces.
+        A physical backup contains the source's tablespaces, but a dump does not.
         """
         body = statement.body.rest()
         name = body.take().value

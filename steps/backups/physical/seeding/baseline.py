@@ -28,6 +28,7 @@ from steps.core.errors import StepError
 
 TABLE = f"{SCHEMA}.clone_baseline"
 _BATCH_ROWS = 100
+_TABLESPACES = "SELECT name FROM information_schema.innodb_tablespaces WHERE space_type = 'General' AND name <> 'mysql'"
 
 
 def cloned_gtids(manifest: Manifest, executed: GtidSet) -> GtidSet:
@@ -67,6 +68,8 @@ def _definitions(connection: Connection, selection: Selection) -> Iterator[list[
         text = query(connection, f"SHOW CREATE {what}")[0][1]
         return text.decode(errors="replace") if isinstance(text, bytes | bytearray) else str(text)
 
+    for (tablespace,) in query(connection, _TABLESPACES):
+        yield ["tablespace", tablespace]
     for schema in read_schemas(connection, selection):
         name = quoted(schema.name)
         yield ["schema", schema.name, show(f"SCHEMA {name}"), list(schema.views)]
@@ -94,7 +97,8 @@ def read_baseline(connection: Connection) -> RestorePlan:
     )
     instance = layout.Instance([schema.name for schema in schemas], {}, [], version, gtids, "")
     grants = "".join(f"{grant};\n" for (grant,) in items["grant"])
-    return RestorePlan(backup, "", instance, True, schemas, "", "", grants, SourceSettings.parse(settings))
+    plan = RestorePlan(backup, "", instance, True, schemas, "", "", grants, SourceSettings.parse(settings))
+    return replace(plan, tablespaces=tuple(name for (name,) in items["tablespace"]))
 
 
 def as_cloned(backup: Backup, baseline: RestorePlan) -> Backup:
