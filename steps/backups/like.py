@@ -6,6 +6,8 @@ from dataclasses import replace
 
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dumps.source import Source, read_all
+from steps.backups.dumps.source_settings import SourceSettings
+from steps.backups.loading.settings_plan import unapplied_settings
 from steps.cluster.client import Kube
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.resource import Cluster
@@ -14,6 +16,7 @@ from steps.cluster.spec.references import excessive_access
 from steps.cluster.spec.source import SourceSpec
 from steps.core.declare import option
 from steps.core.errors import BadParameters, Refused
+from steps.core.log import log
 from steps.core.parameters import CLUSTER_NAME
 
 BACKUP = "backup"
@@ -65,6 +68,19 @@ def read_source(kube: Kube, like: str, dump: Source, backup: str) -> SourceSpec:
             "without create, or set like to an existing cluster."
         )
     return source
+
+
+def report_unapplied(cluster: str, source: SourceSettings, given: str, copied: str = "") -> list[str]:
+    """Warn about the source's persisted variables that a new cluster will lack, and return them for `not-copied`."""
+    lacks = unapplied_settings(source, given, copied)
+    if lacks:
+        settings = "; ".join(name if value is None else f"{name}={value}" for name, value in lacks.items())
+        log(
+            "warning-given",
+            message=f"{cluster} will lack these settings, which its source had from SET PERSIST: {settings}. Apply "
+            "those that you need with set-config before clients connect.",
+        )
+    return [f"persisted[{name}]" for name in lacks]
 
 
 def sized_like(source: SourceSpec, request: ClusterRequest) -> ClusterRequest:

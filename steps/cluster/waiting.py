@@ -29,6 +29,9 @@ FAILOVER_SECONDS = 45.0
 MySQL 9.7.4 took 16 to 22 s with the default group_replication_member_expel_timeout of 5.
 """
 
+CRASH_LOOP_RESTARTS = 3
+"""Restarts after which a new server is considered unable to start. A clone restarts it once."""
+
 
 class ClusterRejected(BadParameters):
     """The operator rejected an InnoDBCluster and will not create its servers."""
@@ -44,6 +47,21 @@ def is_being_created(cluster: Cluster) -> bool:
     """Return whether the operator has accepted an InnoDBCluster but has yet to create its group."""
     status = cluster.get("status") or {}
     return not status.get("createTime") and (status.get("cluster") or {}).get("status") in ("PENDING", "INITIALIZING")
+
+
+def crash_loop(pods: list[Object]) -> str:
+    """Describe the first server pod of a new cluster in which mysqld keeps failing, or return an empty string.
+
+    The sidecar is ignored, because it exits whenever its clone is interrupted.
+    """
+    for pod in pods:
+        status = pod.get("status") or {}
+        for container in [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]:
+            if container["name"] in ("initmysql", "mysql") and container.get("restartCount", 0) >= CRASH_LOOP_RESTARTS:
+                alone = {**pod, "status": {"containerStatuses": [container]}}
+                if "CrashLoopBackOff" in (reason := backoff_reason(alone)):
+                    return f"pod {name_of(pod)} is in a crash loop: {reason}"
+    return ""
 
 
 @dataclass(frozen=True)
@@ -167,7 +185,8 @@ def wait_until(
 
     Raises:
         ClusterRejected: The operator rejected the InnoDBCluster.
-        TimedOut: The deadline passed. The message names the unmet condition and the pods that block it.
+        TimedOut: The deadline passed. The message names the unmet condition and the pods that block it. Also
+            raised at once if a server is in a crash loop before the cluster's group was ever created.
     """
     logged = ""
     reported: set[str] = set()
@@ -193,6 +212,8 @@ def wait_until(
             if name_of(pod) not in reported and (why := backoff_reason(pod)):
                 log("pod-stuck", pod=name_of(pod), why=why)
                 reported.add(name_of(pod))
+        if snapshot and is_being_created(snapshot.cluster) and (reason := crash_loop(snapshot.servers)):
+            raise TimedOut(f"{cluster} cannot start: {reason}. Goal: {what}. {advice}")
     blocking = snapshot.blocking_pods() if snapshot else []
     raise TimedOut(
         f"Timed out after {attempts.elapsed:.0f} s. Goal: {what}. Current state: {missing}. "

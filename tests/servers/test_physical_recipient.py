@@ -165,3 +165,16 @@ def test_server_with_its_own_keyring_clones_an_encrypted_table_from_serve_backup
         assert sql(COPY, "SELECT encryption FROM information_schema.innodb_tablespaces WHERE name = 'shop/cards'") == [
             ("Y",)
         ]
+
+
+def test_absolute_path_in_the_data_directory_is_unpacked(bucket, tmp_path, monkeypatch):
+    monkeypatch.setenv(*next(iter(KEY.items())))
+    with clone_server(tmp_path / "source", SOURCE):
+        ((directory,),) = sql(SOURCE, "SELECT @@datadir")
+        sql(SOURCE, "CREATE SCHEMA ab", f"CREATE TABLESPACE absp ADD DATAFILE '{directory}absp.ibd'")
+        sql(SOURCE, "CREATE TABLE ab.t (id INT PRIMARY KEY) TABLESPACE absp", "INSERT INTO ab.t VALUES (1)")
+        name = take(bucket).name
+    unpack(opened(bucket, name), tmp_path / "unpacked", 1, lambda size: None)
+    assert (tmp_path / "unpacked" / "absp.ibd").is_file()
+    with clone_server(tmp_path / "copy", COPY, tmp_path / "unpacked"):
+        assert sql(COPY, "INSERT INTO ab.t VALUES (2)", "TABLE ab.t") == [(1,), (2,)]

@@ -1,5 +1,6 @@
 """Tests of restores and recoveries from a server with different settings, events or prepared XA transactions."""
 
+import re
 from contextlib import suppress
 from dataclasses import replace
 
@@ -14,18 +15,21 @@ from steps.backups.dumping import dump
 from steps.backups.dumps.layout import backup_prefix
 from steps.backups.dumps.metadata import read_plan
 from steps.backups.dumps.source import S3Source
-from steps.backups.dumps.source_settings import SourceSettings
+from steps.backups.dumps.source_settings import SourceSettings, read_settings
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import prepare_cluster
 from steps.backups.recovery import conflicts
 from steps.backups.recovery import run as recovery
-from steps.clients.mysql.connection import session
+from steps.clients.mysql.connection import query, session
 from steps.cluster.health.prepared_xa import judge_prepared, read_long_prepared
 from steps.cluster.health.read_servers import read_server
+from steps.cluster.operator.accounts import create_admin_statements
+from steps.cluster.spec.innodbcluster import new_password
 from steps.core.errors import Refused, StepError, Temporary
 from steps.runbooks.backup import step
 from steps.runbooks.restore import live_source
+from tiphys.local.innodbcluster.accounts import generated_password
 
 WIDE = f"CREATE TABLE bank.wide (id INT PRIMARY KEY, {', '.join(f'c{n} BINARY(250)' for n in range(40))})"
 FUNCTION = "CREATE FUNCTION bank.fee() RETURNS INT RETURN 3"
@@ -257,3 +261,36 @@ def test_secondaries_stay_in_group_if_source_had_lenient_settings(bank, tmp_path
         assert sql(secondary, "SELECT bank.fee(), COUNT(*), @@log_bin_trust_function_creators FROM bank.wide") == [
             (3, 0, 0)
         ]
+
+
+def test_persisted_settings_are_recorded_without_secrets(copy):
+    sql(copy, "SET PERSIST_ONLY time_zone = '+09:00', init_connect = 'SET @key = 42', server_id = 7")
+    with session(copy.address, 3306, ROOT) as connection:
+        settings = read_settings(connection)
+    assert settings.persisted == {"init_connect": None, "time_zone": "+09:00"}
+    assert SourceSettings.parse(settings.to_json()) == settings
+    assert SourceSettings.parse({"persisted": {"ldap_bind_root_pwd": "x1"}}).persisted == {"ldap_bind_root_pwd": None}
+
+
+def test_empty_cluster_runs_no_events_if_the_source_ran_none(bank, source, copy):
+    sql(source, "SET PERSIST event_scheduler = OFF")
+    bank.commit("CREATE EVENT bank.tick ON SCHEDULE EVERY 1 SECOND DO UPDATE bank.t SET n = n + 1")
+    bank.back_up()
+    recover(bank, copy)
+    assert sql(copy, "SELECT n, @@event_scheduler FROM bank.t") == [(10, "OFF")]
+
+
+def test_generated_passwords_satisfy_the_strong_policy(copy, tmp_path):
+    passwords = [generate() for generate in (new_password, generated_password) for _ in range(100)]
+    words = {word.lower() for password in passwords for word in re.findall(r"[A-Za-z]{4}", password)}
+    (tmp_path / "words").write_text("\n".join([*words, "password", ""]))
+    with session(copy.address, 3306, ROOT) as connection:
+        query(connection, "INSTALL COMPONENT 'file://component_validate_password'")
+        try:
+            query(connection, "SET GLOBAL validate_password.dictionary_file = %s", [str(tmp_path / "words")])
+            query(connection, "SET GLOBAL validate_password.policy = STRONG")
+            query(connection, create_admin_statements("clerk")[0])
+            strengths = {query(connection, "SELECT VALIDATE_PASSWORD_STRENGTH(%s)", [each])[0][0] for each in passwords}
+        finally:
+            query(connection, "UNINSTALL COMPONENT 'file://component_validate_password'")
+    assert strengths == {100}

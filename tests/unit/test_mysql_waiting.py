@@ -83,3 +83,16 @@ def test_wait_for_a_primary_is_limited_to_the_failover_time(monkeypatch, snapsho
     found = waiting.read_settled_cluster(cast(Kube, None), "demo", Credentials("root", "x"))
     assert found.topology.primary is None
     assert fast_clock.skipped <= waiting.FAILOVER_SECONDS + 1
+
+
+def test_crash_loop_ends_the_wait_only_for_a_new_cluster(fast_clock) -> None:
+    mysql = {"name": "mysql", "restartCount": 3, "state": WAITS, "lastState": {"terminated": {"exitCode": 1}}}
+    pods = [{"metadata": {"name": "demo-0"}, "status": {"phase": "Running", "containerStatuses": [mysql]}}]
+    found = Cluster({"spec": {"instances": 1}, "status": {"cluster": {"status": "PENDING"}}})
+    kube = cast(Kube, SimpleNamespace(cluster=lambda _: found, servers=lambda _: pods, routers=lambda _: []))
+    root = Credentials("root", "x")
+    with pytest.raises(TimedOut, match="demo cannot start: pod demo-0 is in a crash loop"):
+        wait_until(kube, "demo", root, lambda snapshot: "all", what="up", deadline=0)
+    found["status"]["createTime"] = "2026-01-01T00:00:00Z"
+    with pytest.raises(TimedOut, match="Timed out after"):
+        wait_until(kube, "demo", root, lambda snapshot: "all", what="up", deadline=0)

@@ -13,6 +13,7 @@ from steps.backups.catalog.listing import Backup, Catalog
 from steps.backups.catalog.manifest import Manifest
 from steps.backups.dumps.source_settings import SourceSettings
 from steps.backups.loading.rows import Target
+from steps.backups.loading.time_zone import defer_time_zone, deferred_time_zone
 from steps.backups.physical.protocol import VERSION, Stage, State
 from steps.backups.physical.seeding import seed
 from steps.backups.physical.seeding.baseline import cloned_gtids
@@ -22,6 +23,7 @@ from steps.backups.physical.seeding.seed import BACKUP_ANNOTATION
 from steps.backups.physical.stored import Recording
 from steps.backups.scratch import records as record
 from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.option_file import settings_of
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.copy import copy_of
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
@@ -31,6 +33,7 @@ from steps.runbooks.recover_table.request import Request
 from steps.runbooks.restore import clone_backup as step
 from steps.runbooks.verify_backup.restore import verify_restore
 from steps.runbooks.verify_backup.verdict import judge
+from tiphys.runs.backups import page
 
 OLD, NEW = "aaaaaaaa-0000-0000-0000-000000000001", "bbbbbbbb-0000-0000-0000-000000000002"
 
@@ -267,3 +270,52 @@ def test_pod_without_an_ipv4_address_is_refused(serve, monkeypatch, lookup):
     with pytest.raises(Refused, match=r"pod has no IPv4 address.*method=tiphys"), seed._donor(Mock(), Mock()):
         pass
     serve.assert_not_called()
+
+
+@pytest.mark.parametrize(
+    ("source", "given", "copied", "expected"),
+    [
+        ("OFF", "", "", "event_scheduler=OFF"),
+        ("OFF", "", "event_scheduler=ON", "event_scheduler=OFF"),
+        ("OFF", "", "event_scheduler=DISABLED", ""),
+        ("OFF", "event_scheduler=ON", "", "event_scheduler=ON"),
+        ("ON", "", "", ""),
+    ],
+)
+def test_scheduler_stays_off_unless_the_user_turns_it_on(source, given, copied, expected):
+    manifest = replace(backup(), settings=SourceSettings({"event_scheduler": source}))
+    assert mycnf_of(manifest, given, copied) == expected
+
+
+@pytest.mark.parametrize(
+    ("zone", "deferred"), [("Asia/Seoul", True), ("UTC", True), ("+09:00", False), ("system", False)]
+)
+def test_only_a_named_time_zone_is_left_out_of_the_option_file(zone, deferred):
+    cluster = new_cluster("copy", ClusterRequest(1, 0, mycnf=f"default-time-zone={zone};max_connections=9"))
+    defer_time_zone(cluster)
+    assert settings_of(cluster.mycnf) == {"max_connections": "9"} | ({} if deferred else {"time_zone": zone})
+    assert deferred_time_zone(cluster) == (zone if deferred else "")
+
+
+@pytest.mark.parametrize(
+    ("container", "restarts", "message"),
+    [
+        ("mysql", 3, "crash loop.*kubectl logs copy-0 -c mysql --previous"),
+        ("initmysql", 3, "crash loop"),
+        ("mysql", 1, "made no progress"),
+        ("sidecar", 9, "made no progress"),
+    ],
+)
+def test_crash_loop_of_mysqld_ends_the_wait_for_the_clone(fast_clock, container, restarts, message):
+    status = {"name": container, "restartCount": restarts, "lastState": {"terminated": {"exitCode": 1}}}
+    status["state"] = {"waiting": {"reason": "CrashLoopBackOff"}}
+    with pytest.raises(seed.NotStarted, match=message):
+        wait_for_clone(idle_donor(), {"metadata": {"name": "copy-0"}, "status": {"containerStatuses": [status]}})
+
+
+@pytest.mark.parametrize(("spec", "like"), [({"name": "shop"}, " -p like=backup"), (None, "")])
+def test_backups_show_prints_a_command_that_creates_a_cluster(spec, like):
+    at = datetime.now(UTC)
+    listed = Backup("b", "shop", "ns", at, at, 0, 0, "physical", None, "8.4.2", "")
+    lines = page(listed, replace(backup(), cluster_spec=spec), SimpleNamespace(keep=True, reasons=()), at, "bucket")
+    assert lines[-1].endswith(f"submit restore -p cluster=NEW -p create=true{like} -p backup=b --wait")

@@ -8,7 +8,12 @@ from sample_dump import SAMPLE_DUMP
 from steps.backups.dumps.metadata import read_plan
 from steps.backups.dumps.source import FolderSource
 from steps.backups.dumps.source_settings import DEFAULTS, Plugin, SourceSettings
-from steps.backups.loading.settings_plan import new_cluster_settings, settings_to_deploy, startup_conflicts
+from steps.backups.loading.settings_plan import (
+    new_cluster_settings,
+    settings_to_deploy,
+    startup_conflicts,
+    unapplied_settings,
+)
 from steps.cluster.spec.innodbcluster import my_cnf
 from steps.core.errors import Refused
 
@@ -64,3 +69,15 @@ def test_recorded_settings_allow_only_known_variables_and_simple_values():
     assert SourceSettings.parse({"variables": {"init_file": "x"}}) == SourceSettings()
     with pytest.raises(ValueError, match="innodb_strict_mode"):
         SourceSettings.parse({"variables": {"innodb_strict_mode": "OFF;init_file=x"}})
+
+
+def test_persisted_settings_that_the_new_cluster_lacks_are_named():
+    persisted = {"time_zone": "+09:00", "max_connections": "9", "back_log": "7", "init_connect": None}
+    source = SourceSettings(persisted=persisted | {"event_scheduler": "ON", "partial_revokes": "ON"})
+    lacks = unapplied_settings(source, "max_connections=9", "default_time_zone=+01:00\nback_log=7")
+    assert lacks == {"time_zone": "+09:00", "init_connect": None}
+
+
+def test_new_cluster_runs_no_events_if_its_source_ran_none():
+    off = plan(event_scheduler="OFF")
+    assert new_cluster_settings(off, "", replay=False, copied="event_scheduler=ON") == "event_scheduler=OFF"

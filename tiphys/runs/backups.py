@@ -199,7 +199,16 @@ def page(
         lines += ["", f"  {len(rows)} tables:"]
         lines += [f"  {count:>14,}  {name}" for count, name in rows[:MAX_TABLES]]
         lines += [f"  and {len(rows) - MAX_TABLES} more (-o json)"] if len(rows) > MAX_TABLES else []
-    return [*lines, "", f"Restore it: tiphys submit restore -p cluster=... -p backup={backup.name} --wait"]
+    return [*lines, "", f"Restore it: tiphys submit restore {_restore_parameters(backup, manifest)} --wait"]
+
+
+def _restore_parameters(backup: Backup, manifest: Manifest) -> str:
+    """Return the parameters with which the runbook `restore` accepts a backup."""
+    parameters = ["cluster=..."]
+    if manifest.physical:  # A physical backup can only be restored into a new cluster.
+        parameters = ["cluster=NEW", "create=true", *(["like=backup"] if manifest.cluster_spec else [])]
+    parameters.append(f"backup={backup.name}")
+    return " ".join(f"-p {parameter}" for parameter in parameters)
 
 
 def _describe_verification(backup: Backup, at: datetime) -> str:

@@ -1,6 +1,7 @@
 """The source server's settings, plugins and components that affect loading or replaying a backup.
 
-Only the variables listed here are recorded. All are switches, numbers or keywords, so the record cannot hold a secret.
+Only the variables listed here are applied. All are switches, numbers or keywords. Other persisted variables are
+recorded so that a restore can name them, without any value that could be a secret.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from typing import Any
 
 from steps.clients.mysql.connection import Connection, query
 from steps.cluster.operator.accounts import names_on_server
+from steps.cluster.spec.secrets import without_secrets
 
 INITIAL = {"lower_case_table_names": "0", "innodb_page_size": "16384"}
 """Variables that are fixed when the data directory is initialized, with MySQL's default values."""
@@ -34,7 +36,24 @@ LIMITS = {
 }
 """Variables that can make the server reject a statement, but do not change its result."""
 TRANSACTION_LIMIT = "group_replication_transaction_size_limit"
-DEFAULTS = {**INITIAL, **FULL_TEXT, **RESULTS, **LIMITS, TRANSACTION_LIMIT: "150000000", "partial_revokes": "OFF"}
+SCHEDULER = "event_scheduler"
+DEFAULTS = {
+    **INITIAL,
+    **FULL_TEXT,
+    **RESULTS,
+    **LIMITS,
+    TRANSACTION_LIMIT: "150000000",
+    "partial_revokes": "OFF",
+    SCHEDULER: "ON",
+}
+
+_MANAGED = re.compile(
+    r"group_replication_.*|clone_.*|(super_)?read_only|offline_mode|server_id|skip_(replica|slave)_start"
+    r"|auto_increment_(increment|offset)|gtid_mode|enforce_gtid_consistency"
+)
+"""Variables that the operator and MySQL Shell persist. Each cluster has its own values."""
+_PLAIN_VALUE = re.compile(r"[\w,.+/-]*|[+-]\d+:\d+", re.ASCII)
+_PERSISTED = "SELECT LOWER(variable_name), variable_value FROM performance_schema.persisted_variables ORDER BY 1"
 
 _PLUGINS = """
 SELECT plugin_name, plugin_type, COALESCE(plugin_library, '') FROM information_schema.plugins
@@ -66,6 +85,8 @@ class SourceSettings:
         privileges: All privileges that the server supports, in upper case, including those of plugins and components.
         functions: Functions that plugins and components have registered.
         operator_accounts: User names of the operator's and the Routers' accounts, which a copy must not receive.
+        persisted: The variables that were set with SET PERSIST. A value is None if it may be secret or is free text.
+        data_directory: Absolute path of the data directory.
     """
 
     variables: Mapping[str, str] = field(default_factory=dict)
@@ -74,6 +95,8 @@ class SourceSettings:
     privileges: tuple[str, ...] = ()
     functions: tuple[str, ...] = ()
     operator_accounts: tuple[str, ...] = ()
+    persisted: Mapping[str, str | None] = field(default_factory=dict)
+    data_directory: str = ""
 
     def to_json(self) -> dict[str, Any]:
         return asdict(self)
@@ -93,8 +116,17 @@ class SourceSettings:
             for name, plugin in record.get("plugins", {}).items()
         }
         keys = ("components", "privileges", "functions", "operator_accounts")
-        lists = (tuple(map(str, record.get(key, ()))) for key in keys)
-        return cls(variables, plugins, *lists)
+        components, privileges, functions, accounts = (tuple(map(str, record.get(key, ()))) for key in keys)
+        persisted = {name: _public_value(name, value) for name, value in record.get("persisted", {}).items()}
+        directory = str(record.get("data_directory", ""))
+        return cls(variables, plugins, components, privileges, functions, accounts, persisted, directory)
+
+
+def _public_value(name: str, value: object) -> str | None:
+    """Return a variable's value, or None if it is free text or would be removed from a stored `mycnf` as a secret."""
+    if not isinstance(value, str) or not _PLAIN_VALUE.fullmatch(value):
+        return None
+    return None if without_secrets({"mycnf": f"{name}={value}"})[1] else value
 
 
 def read_variables(connection: Connection, names: Collection[str]) -> dict[str, str]:
@@ -107,11 +139,17 @@ def read_variables(connection: Connection, names: Collection[str]) -> dict[str, 
 
 def read_settings(connection: Connection, operator_accounts: Collection[str] = ()) -> SourceSettings:
     """Read a server's settings. Account names are recorded only if those in the cluster's Secrets are given."""
+    variables = read_variables(connection, DEFAULTS)
+    if variables.get(SCHEDULER) == "DISABLED":
+        variables[SCHEDULER] = "OFF"
+    persisted = [(name, value) for name, value in query(connection, _PERSISTED) if not _MANAGED.fullmatch(name)]
     return SourceSettings(
-        read_variables(connection, DEFAULTS),
+        variables,
         {name: Plugin(kind, library) for name, kind, library in query(connection, _PLUGINS)},
         tuple(urn for (urn,) in query(connection, "SELECT component_urn FROM mysql.component ORDER BY component_id")),
         tuple(sorted(row[0].upper() for row in query(connection, "SHOW PRIVILEGES"))),
         tuple(name for (name,) in query(connection, _FUNCTIONS)),
         tuple(sorted({*operator_accounts, *names_on_server(connection)})) if operator_accounts else (),
+        {name: _public_value(name, value) for name, value in persisted},
+        query(connection, "SELECT @@datadir")[0][0],
     )

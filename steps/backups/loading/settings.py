@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 
 from steps.backups.dumps.metadata import NEVER_RESTORED, RestorePlan
-from steps.backups.dumps.source_settings import FULL_TEXT, INITIAL, LIMITS, RESULTS, read_settings
+from steps.backups.dumps.source_settings import FULL_TEXT, INITIAL, LIMITS, RESULTS, SCHEDULER, read_settings
 from steps.backups.loading import extensions, grants
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings_plan import as_parameter, differences, may_need_lenient_mode, startup_conflicts
@@ -78,7 +78,7 @@ def prepare_cluster(
             raise Refused.because(reasons)
         if dry_run:
             return
-        differing = differences(source.variables, own.variables, [*INITIAL, *FULL_TEXT, *RESULTS, *LIMITS])
+        differing = differences(source.variables, own.variables, [*INITIAL, *FULL_TEXT, *RESULTS, *LIMITS, SCHEDULER])
         fixed = {*INITIAL, *FULL_TEXT, *(name for (name,) in query(connection, _FROM_OPTION_FILES))}
     adopted = {name: value for name, value in differing.items() if is_empty and name not in fixed}
     if adopted:

@@ -8,7 +8,16 @@ from contextlib import suppress
 from dataclasses import replace
 
 from steps.backups.dumps.metadata import RestorePlan
-from steps.backups.dumps.source_settings import DEFAULTS, FULL_TEXT, INITIAL, LIMITS, RESULTS, TRANSACTION_LIMIT
+from steps.backups.dumps.source_settings import (
+    DEFAULTS,
+    FULL_TEXT,
+    INITIAL,
+    LIMITS,
+    RESULTS,
+    SCHEDULER,
+    TRANSACTION_LIMIT,
+    SourceSettings,
+)
 from steps.clients.mysql.option_file import same_value, settings_of
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import my_cnf
@@ -26,7 +35,8 @@ _COLUMN = re.compile(r"^  `", re.MULTILINE)
 def differences(source: Mapping[str, str], target: Mapping[str, str], names: Iterable[str]) -> dict[str, str]:
     """Return the source's settings that differ on the target.
 
-    A limit such as `max_allowed_packet` is included only if it is stricter on the target.
+    A limit such as `max_allowed_packet` is included only if it is stricter on the target, and the event
+    scheduler only if it was off on the source.
     """
 
     def is_needed(name: str) -> bool:
@@ -38,9 +48,38 @@ def differences(source: Mapping[str, str], target: Mapping[str, str], names: Ite
             return int(source[name]) > _bytes(target[name]) or _bytes(target[name]) > int(DEFAULTS[name])
         if name in ("max_allowed_packet", TRANSACTION_LIMIT):
             return (int(source[name]) or float("inf")) > (int(target[name]) or float("inf"))
+        if name == SCHEDULER:
+            return source[name] == "OFF"
         return source[name] == _LENIENT.get(name, source[name])
 
     return {name: source[name] for name in names if name in source and name in target and is_needed(name)}
+
+
+def scheduler_setting(source: SourceSettings, given: str, copied: str = "") -> dict[str, str]:
+    """Return the setting that keeps a new cluster from running events if its source did not run them.
+
+    It overrides the `copied` option file, as SET PERSIST did on the source, but not the `mycnf` parameter `given`.
+    """
+    runs_events = same_value(settings_of(copied).get(SCHEDULER, "ON"), "ON")
+    if source.variables.get(SCHEDULER) == "OFF" and runs_events and SCHEDULER not in settings_of(my_cnf(given)):
+        return {SCHEDULER: "OFF"}
+    return {}
+
+
+def unapplied_settings(source: SourceSettings, given: str, copied: str = "") -> dict[str, str | None]:
+    """Return the source's persisted variables that a new cluster will lack.
+
+    Args:
+        given: The new cluster's `mycnf` parameter, including the settings that the restore adds.
+        copied: The option file that `like` copies.
+    """
+    own = {**DEFAULTS, **settings_of(copied), **settings_of(my_cnf(given))}
+    return {
+        name: value
+        for name, value in source.persisted.items()
+        # The restore enables partial_revokes with SQL, after the operator has created its accounts.
+        if name != "partial_revokes" and (value is None or name not in own or not same_value(value, own[name]))
+    }
 
 
 def _bytes(size: str) -> int:
@@ -128,6 +167,7 @@ def new_cluster_settings(plan: RestorePlan, given: str, *, replay: bool, copied:
     added = differences(plan.settings.variables, DEFAULTS, [name for name in names if name not in chosen])
     if reasons := startup_conflicts(plan, {**DEFAULTS, **added, **chosen}, replay=replay):
         raise Refused.because(reasons)
+    added |= scheduler_setting(plan.settings, given, copied)
     if _needs_native_password(plan) and "mysql_native_password" not in chosen:
         added["loose_mysql_native_password"] = "ON"
     return ";".join(filter(None, [as_parameter(added), given]))

@@ -16,6 +16,8 @@ from steps.backups.physical.stored import DDL, DROPPED, FILES, DataObject, Physi
 from steps.core.errors import Refused, StepError
 
 _STAGES = (Stage.FILE_COPY, Stage.PAGE_COPY, Stage.REDO_COPY)
+_OPERATOR_DATA_DIRECTORY = "/var/lib/mysql"
+"""The data directory to assume for a backup that did not record it."""
 _MIB = 1 << 20
 _NO_TABLESPACE = 0xFFFFFFFF
 _FIRST_UNDO_SPACE = 0xFFFFFFEF - 127 * 400_000
@@ -98,7 +100,11 @@ def _final_files(backup: PhysicalBackup) -> _Files:
         elif file.flags & protocol.RENAMED:
             entry.name, entry.size = name, max(entry.size, file.size)
     files = {key: file for key, file in files.items() if key not in dropped}
+    directory = backup.manifest.settings.data_directory or _OPERATOR_DATA_DIRECTORY
     for entry in files.values():
+        # The server reports an absolute path if the tablespace was created with one, even in the data directory.
+        if (path := PurePosixPath(entry.name)).is_relative_to(directory):
+            entry.name = str(path.relative_to(directory))
         if entry.name.startswith("/") or ".." in PurePosixPath(entry.name).parts:
             raise Refused(
                 f"{backup.manifest.name} has the file {entry.name}, which is outside the data directory. Restore it "

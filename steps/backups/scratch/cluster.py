@@ -17,6 +17,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from steps.backups.loading.time_zone import defer_time_zone
 from steps.backups.scratch.records import (
     ORDER,
     SCRATCH,
@@ -188,6 +189,7 @@ def scratch_cluster(
     metadata["annotations"] = {REQUESTED: now()}
     if owner:
         metadata["ownerReferences"] = [owner]
+    defer_time_zone(resource)
     return Cluster(resource)
 
 

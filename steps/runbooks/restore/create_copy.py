@@ -10,6 +10,8 @@ import click
 
 from steps.backups.like import LIKE_ANNOTATION, SERVERS_ANNOTATION, earlier_copy, like, read_source, sized_like
 from steps.backups.loading.stored_request import mark_new_cluster
+from steps.backups.loading.time_zone import defer_time_zone
+from steps.clients.mysql.option_file import settings_of
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.client import CLUSTERS, Kube
@@ -111,6 +113,9 @@ def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest,
     if kube.find("secrets", secret_name(cluster)) is None:
         kube.create("secrets", root_secret(cluster, new_password()))
         log("secret-created", secret=secret_name(cluster))
+    # A time zone in the `mycnf` parameter stays, because deploy-cluster compares that parameter with the spec.
+    if "time_zone" not in settings_of(my_cnf(wanted.mycnf)):
+        defer_time_zone(resource)
     fit_quota(kube, resource)
     mark_new_cluster(resource)
     created = Cluster(kube.create(CLUSTERS, resource))

@@ -11,7 +11,7 @@ import click
 from steps.backups.catalog.foreign_dumps import is_foreign
 from steps.backups.catalog.manifest import PHYSICAL
 from steps.backups.dumps.metadata import RestorePlan, read_plan
-from steps.backups.like import like, read_source
+from steps.backups.like import like, read_source, report_unapplied
 from steps.backups.loading.cloning import can_start_alone, is_worth_cloning
 from steps.backups.loading.extensions import has_extensions
 from steps.backups.loading.load import check_empty, check_tables, is_older
@@ -190,6 +190,7 @@ def find_backup(
         if recovery and (recovery.skipped or recovery.backup.exclude) and not accept_missing:
             foresee(recovery, plan, recovery.archive.history.administrator, invisible_key, accept_missing)
         wanted = ClusterRequest(servers, routers, mycnf=mycnf or "", storage=storage)
+        copied, unapplied = "", []
         if not like:
             deployment = plain_cluster(plan, cluster, wanted, existing, replay=bool(recovery_target))
         elif existing is not None:
@@ -197,11 +198,14 @@ def find_backup(
         else:
             source = read_source(kube, like, found.source, found.name)
             deployment = new_copy(plan, cluster, wanted, source, replay=bool(recovery_target))
+            copied = source.spec.get("mycnf", "")
         if existing is not None:
             _check_cluster_is_empty(kube, cluster, plan, invisible_key, recovery=bool(recovery_target), dry_run=dry_run)
             deploy_version = version or ""  # If this is empty, deploy-cluster keeps the cluster's version.
         else:
             deploy_version = _version(plan, version)
+            given = deployment.overrides or deployment.request.mycnf
+            unapplied = report_unapplied(cluster, plan.settings, given, copied)
     finally:
         bucket.close()
     log(
@@ -223,7 +227,7 @@ def find_backup(
         routers=deployment.request.routers,
         storage=deployment.request.storage,
         overrides=deployment.overrides,
-        not_copied=", ".join(deployment.not_copied),
+        not_copied=", ".join([*deployment.not_copied, *unapplied]),
     )
     return with_request(outputs)
 
@@ -250,6 +254,9 @@ def _physical_outputs(new: NewCluster, name: str, *, recovery: bool) -> FindBack
     if lacks:
         advice = "Add those that you need after the restore" if source else "Set like=backup to copy the source's spec"
         log("warning-given", message=f"{cluster} will lack these parts of its source: {', '.join(lacks)}. {advice}.")
+    if not existing:
+        copied = source.spec.get("mycnf", "") if source else ""
+        lacks += report_unapplied(cluster, backup.manifest.settings, wanted.mycnf, copied)
     log("backup-found", backup=name, place=backup.source.place, server_version=backup.manifest.server_version)
     return FindBackupOutputs(name, "", servers, "", wanted.routers, wanted.storage, "", ", ".join(lacks), PHYSICAL)
 

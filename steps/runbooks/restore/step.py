@@ -23,6 +23,7 @@ from steps.backups.loading.primary import find_primary, on_primary
 from steps.backups.loading.rows import Target
 from steps.backups.loading.stored_request import ANNOTATION, CHOSEN, Parameters, parameters_of
 from steps.backups.loading.stranded_servers import clean_up_servers
+from steps.backups.loading.time_zone import apply_time_zone, deferred_time_zone
 from steps.backups.loading.unlogged import never_alone
 from steps.backups.physical.seeding.choice import FINISHED_ANNOTATION, check_same_backup, unfinished_backup
 from steps.backups.recovery.run import begun_backup, check_recovery, recover
@@ -209,6 +210,8 @@ def restore(
         online = grow(kube, cluster, find_primary(kube, cluster), grow_to, outputs.seconds)
         applied = round(outputs.seconds_applied + time.monotonic() - started, 3)
         outputs = replaced(outputs, members_online=online, seconds_applied=applied)
+    if create and (zone := deferred_time_zone(resource)):
+        apply_time_zone(find_primary(kube, cluster), zone)
     if may_clone:
         share_partial_revokes(find_primary(kube, cluster))
     if unfinished_backup(resource, workflow):

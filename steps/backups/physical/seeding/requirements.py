@@ -8,7 +8,7 @@ from typing import Any
 
 from steps.backups.catalog.manifest import Manifest
 from steps.backups.dumps.source_settings import DEFAULTS, FULL_TEXT, LIMITS, RESULTS, TRANSACTION_LIMIT
-from steps.backups.loading.settings_plan import as_parameter, differences
+from steps.backups.loading.settings_plan import as_parameter, differences, scheduler_setting
 from steps.backups.physical.stored import Recording
 from steps.clients.mysql.option_file import same_value, settings_of
 from steps.cluster.client import Kube
@@ -87,6 +87,7 @@ def mycnf_of(manifest: Manifest, given: str, copied: str = "") -> str:
     `copied` is the option file that the new cluster inherits if the `like` parameter is set.
     """
     added = added_settings(manifest, settings_of(copied) | settings_of(my_cnf(given)))
+    added |= scheduler_setting(manifest.settings, given, copied)
     return ";".join(filter(None, [as_parameter(added), given]))
 
 

@@ -22,6 +22,7 @@ from ipaddress import ip_address
 from steps.backups.binlogs.replay.channel import executed
 from steps.backups.loading.grants import allow_partial_revokes
 from steps.backups.loading.rows import Target
+from steps.backups.loading.time_zone import apply_time_zone, defer_time_zone, deferred_time_zone
 from steps.backups.physical.donor import PORT, Donor, serve
 from steps.backups.physical.seeding import access, recipient
 from steps.backups.physical.seeding.baseline import cloned_gtids, save_baseline
@@ -48,7 +49,7 @@ from steps.cluster.spec.innodbcluster import new_password, pod_name
 from steps.cluster.spec.quota import fit_quota
 from steps.cluster.spec.source import lookup
 from steps.cluster.topology import server_addresses
-from steps.cluster.waiting import is_rejected
+from steps.cluster.waiting import crash_loop, is_rejected
 from steps.core.errors import Refused, StepError, Temporary, TimedOut
 from steps.core.log import Progress, log
 from steps.core.polling import now, poll
@@ -68,6 +69,10 @@ MAX_RESTARTS = 5
 
 class NotStarted(StepError):
     """A server failed to start or to begin its clone. This does not mean that the backup is damaged."""
+
+
+class _CrashLoop(StepError):
+    """The first server of the new cluster keeps exiting."""
 
 
 class HeldBackup(PhysicalBackup):
@@ -204,6 +209,7 @@ def _create(kube: Kube, backup: PhysicalBackup, resource: Cluster, secret: Objec
         spec.setdefault("podSpec", {}).setdefault("nodeSelector", {})[ARCHITECTURE_LABEL] = needed
     spec.update(instances=1, initDB={"clone": clone})
     resource["metadata"].setdefault("annotations", {})[BACKUP_ANNOTATION] = backup.manifest.name
+    defer_time_zone(resource)
     fit_quota(kube, resource)
     created = Cluster(kube.create(CLUSTERS, resource))
     log("cluster-created", cluster=resource.name, servers=1, backup=backup.manifest.name)
@@ -246,6 +252,11 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
             state = _advance(kube, name, backup, donor, partial(errors.__setitem__, len(donor.playbacks)))
         except Temporary as error:
             state = str(error)
+        except _CrashLoop as error:
+            raise failure(
+                f"{name} cannot start: {error}. Fix the cause that the log gives, such as a value in mycnf. Then "
+                "delete the cluster and its volume, and restore again."
+            ) from error
         if isinstance(state, Target):
             bar.finish()
             return state
@@ -301,6 +312,8 @@ def _advance(
     donor.allowed = access.allowed_networks(next((pod for pod in pods if name_of(pod) == pod_name(name, 0)), None))
     if is_rejected(cluster) and not pods:
         raise NotStarted(f"The operator rejected {name}. For the reason, run: kubectl describe innodbcluster {name}")
+    if crash := crash_loop(pods):
+        raise _CrashLoop(crash)
     if not (address := server_addresses(pods).get(pod_name(name, 0))):
         reason = pods and (backoff_reason(pods[0]) or why_not_ready(pods[0]))
         return f"{pod_name(name, 0)}: {reason or 'has not started'}"
@@ -340,6 +353,8 @@ def _take_over(kube: Kube, cluster: Cluster, backup: PhysicalBackup, target: Tar
     revoke_foreign_access(kube, cluster.name, target.host, target.credentials, manifest.settings.operator_accounts)
     if manifest.settings.variables.get("partial_revokes") == "ON":
         allow_partial_revokes(target)
+    if zone := deferred_time_zone(cluster):
+        apply_time_zone(target, zone)
     values = kube.secret(secret)
     password = values.get(NEXT_PASSWORD) or values["rootPassword"]
     recipient.set_root_password(target, password)
