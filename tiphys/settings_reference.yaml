@@ -230,6 +230,7 @@
     tiphys.dev/restore: An annotation with the parameters of the restore that created the cluster, until it ends.
     tiphys.dev/restore-servers: An annotation with the number of servers that the cluster will have after the restore.
     tiphys.dev/physical-backup: An annotation with the physical backup from which the cluster was created.
+    tiphys.dev/restore-time-zone: An annotation with the named time zone that the restore sets after the servers start.
     tiphys.dev/restored-by: An annotation with the run that finished restoring that physical backup.
     tiphys.dev/recovery-channel-removed: >-
       A pod annotation that makes the operator retry a server which it refused during a point-in-time recovery.
