@@ -11,6 +11,7 @@ from group_cluster import make_cluster
 from mysql_group import GROUP, ROOT
 from waiting import eventually
 
+from steps.backups.catalog.listing import read_catalog
 from steps.clients.mysql.binlog import recent_commits
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
@@ -151,7 +152,10 @@ def test_reused_gtid_is_critical_and_refuses_drills_and_backups(kube, group, buc
     with pytest.raises(BadParameters, match="Set server"):
         back_up(allow_diverged=True)
     monkeypatch.setattr(Bucket, "from_environment", lambda connections: bucket)
-    assert back_up(allow_diverged=True, server="demo-2").rows == 21
+    taken = back_up(allow_diverged=True, server="demo-2")
+    catalog = read_catalog(bucket)
+    (marked,) = [backup for backup in catalog.backups if backup.name == taken.backup]
+    assert taken.rows == 21 and marked.diverged and marked not in catalog.latest("demo", marked.namespace)
 
 
 def test_unusual_transactions_and_a_switchover_are_not_divergence(kube, group):

@@ -86,6 +86,7 @@ class Backup:
         owner: ID of the installation that made the backup, or an empty string if it is unknown.
         foreign: Whether `latest` skips the backup, because it may be another installation's and the cluster has backups
             that are more likely ours.
+        diverged: Whether the backup was taken from one of several members that had different data.
     """
 
     name: str
@@ -108,6 +109,7 @@ class Backup:
     gtid_after: str = ""
     owner: str = ""
     foreign: bool = False
+    diverged: bool = False
 
     @property
     def physical(self) -> bool:
@@ -185,8 +187,9 @@ class Catalog:
 
         Partial backups (made with `include`) are returned only if the cluster has no full backup. Physical backups are
         returned only if `physical` is true. Backups of other installations are returned only if ours has none.
+        Backups of diverged members are never returned.
         """
-        backups = [backup for backup in self.of(cluster, namespace) if not backup.foreign]
+        backups = [backup for backup in self.of(cluster, namespace) if not (backup.foreign or backup.diverged)]
         backups = [backup for backup in backups if physical or not backup.physical]
         return [backup for backup in backups if not backup.include] or backups
 
@@ -364,6 +367,7 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
             omitted=tuple(str(item) for item in document.get("omitted") or ()),
             gtid_after=str(document.get("gtidAfter") or ""),
             owner=str(document.get("owner") or ""),
+            diverged=bool(document.get("diverged")),
         )
     except (KeyError, TypeError, ValueError) as error:
         raise InvalidDump(f"{MANIFEST} is damaged: {type(error).__name__} {error}") from error
@@ -414,6 +418,8 @@ def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str, *, ph
             return S3Source(bucket, backup_prefix(candidates[0].name))
         if skipped := catalog.latest(cluster, namespace, physical=True):
             raise NotADump(skipped[0].name)
+        if diverged := [item.name for item in catalog.of(cluster, namespace) if item.diverged]:
+            raise StepError(f"`latest` skips backups of diverged members. To use one anyway, set backup={diverged[0]}.")
         raise StepError(
             f"{bucket.url(FOLDER)}/ contains no finished backup of {namespace}/{cluster}. Set backup=NAME to "
             "use a backup of another cluster, or create a backup first."

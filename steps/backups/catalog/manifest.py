@@ -88,6 +88,7 @@ class Manifest:
             `gtid_executed` and nothing beyond `gtid_after`.
         physical: The description of a physical backup (see :class:`steps.backups.physical.stored.Recording`), or None.
         owner: ID of the writing installation (see :mod:`steps.clients.kube.installation`). Older backups have none.
+        diverged: Whether the cluster's members had different data, so that the backup has only that of `pod`.
     """
 
     name: str
@@ -113,6 +114,7 @@ class Manifest:
     gtid_after: str = ""
     physical: dict[str, Any] | None = None
     owner: str = ""
+    diverged: bool = False
 
     @property
     def rows(self) -> int:
@@ -144,6 +146,7 @@ class Manifest:
                 "cluster": self.cluster,
                 "namespace": self.namespace,
                 **({"owner": self.owner} if self.owner else {}),
+                **({"diverged": True} if self.diverged else {}),
                 "server": self.server,
                 "pod": self.pod,
                 "serverVersion": self.server_version,
@@ -226,6 +229,7 @@ class Manifest:
                 gtid_after=str(document["gtidAfter"]) if is_physical else "",
                 physical=dict(document[PHYSICAL]) if is_physical else None,
                 owner=str(document.get("owner") or ""),
+                diverged=bool(document.get("diverged")),
             )
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise InvalidDump(

@@ -65,6 +65,7 @@ class DumpOptions:
         cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
         allow_ddl: Whether to release the instance lock once the definitions are written. DDL on a table that is still
             to be read then raises `SnapshotLost`.
+        diverged: Whether the cluster's members have different data.
     """
 
     name: str
@@ -81,6 +82,7 @@ class DumpOptions:
     settings: SourceSettings | None = None
     cluster_spec: dict[str, Any] | None = None
     allow_ddl: bool = False
+    diverged: bool = False
 
 
 def write_backup(bucket: Bucket, moment: Snapshot, order: DumpOptions) -> Manifest:
@@ -402,6 +404,7 @@ def _manifest(
         settings=options.settings or read_settings(snapshot.control),
         cluster_spec=options.cluster_spec,
         owner=installation_id(),
+        diverged=options.diverged,
     )
     for base in owner:
         manifest.chunks(base)

@@ -51,6 +51,7 @@ class PhysicalOptions:
         cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
         enabled_events: Scheduled events that are enabled on the primary. They are recorded separately, because a
             secondary's data files do not show which events are enabled.
+        diverged: Whether the cluster's members have different data.
     """
 
     name: str
@@ -64,6 +65,7 @@ class PhysicalOptions:
     settings: SourceSettings | None = None
     cluster_spec: dict[str, Any] | None = None
     enabled_events: frozenset[tuple[str, str]] = frozenset()
+    diverged: bool = False
 
 
 def require_key(keyring: Keyring | None, namespace: str) -> Keyring:
@@ -136,6 +138,7 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
             physical=replace(recording, encrypted_tablespaces=encrypted, credentials=root.seal(cipher)).to_json()
             | {"enabledEvents": sorted(options.enabled_events)},
             owner=installation_id(),
+            diverged=options.diverged,
         )
         check_objects(bucket, prefix, manifest)
         writer.end(manifest)

@@ -195,6 +195,7 @@ def backup(
                 memory=memory,
                 cluster_spec=cluster_spec,
                 physical=method == PHYSICAL,
+                diverged=bool(comparison.differences),
             )
     except DonorNeeded as error:
         # Delay the retry, which could otherwise occupy the donor again before the other server has cloned it.
@@ -229,6 +230,7 @@ def back_up(
     memory: int = MEMORY_MIB,
     cluster_spec: dict[str, Any] | None = None,
     physical: bool = False,
+    diverged: bool = False,
 ) -> tuple[Manifest, float]:
     """Back up a group with a known topology. Return the manifest and the duration in seconds.
 
@@ -246,6 +248,7 @@ def back_up(
         memory: Memory limit of the process, in MiB.
         cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
         physical: Whether to write a physical backup, which ignores `selection` and `bytes_per_chunk`.
+        diverged: Whether the members have different data. The backup is then marked, and `latest` skips it.
 
     Raises:
         BadParameters: The memory limit is too small, or the server does not exist.
@@ -278,6 +281,7 @@ def back_up(
         lock_timeout=lock_timeout,
         cluster_spec=cluster_spec,
         physical=physical,
+        diverged=diverged,
     )
     try:
         manifest = attempt(is_second=False)
@@ -304,6 +308,7 @@ def _attempt(
     lock_timeout: float,
     cluster_spec: dict[str, Any] | None,
     physical: bool,
+    diverged: bool,
     is_second: bool,
 ) -> Manifest:
     assert topology.primary is not None
@@ -341,6 +346,7 @@ def _attempt(
             settings,
             cluster_spec,
             enabled_events=events,
+            diverged=diverged,
         )
         with read_lease(bucket, name, resumable=False), ddl_lock:
             return write_physical_backup(bucket, credentials, request)
@@ -358,6 +364,7 @@ def _attempt(
         settings=settings,
         cluster_spec=cluster_spec,
         allow_ddl=True,
+        diverged=diverged,
     )
     with (
         # Hold a lease on the backup. Without one, prune-backups deletes an unfinished backup after a day of no writes.

@@ -109,6 +109,7 @@ class Candidate:
         selection: The schemas and tables that the backup is limited to. Empty for a full backup.
         verdict_unreadable: Whether one of the backup's verification records cannot be read.
         physical: Whether it is a physical backup instead of a dump.
+        diverged: Whether it was taken from diverged members.
     """
 
     name: str
@@ -118,6 +119,7 @@ class Candidate:
     selection: str = ""
     verdict_unreadable: bool = False
     physical: bool = False
+    diverged: bool = False
 
 
 @dataclass(frozen=True)
@@ -134,11 +136,12 @@ def decide(candidates: Sequence[Candidate], rules: RetentionRules, now: datetime
 
     Backups are grouped by kind (dump or physical) and by the schemas and tables they cover. The rules apply to each
     group separately, so that a partial backup never displaces a full one, and a physical backup never displaces a dump.
+    Backups of diverged members are grouped separately too, because `latest` skips them.
     """
     ordered = _newest_first(candidates)
-    by_selection: dict[tuple[bool, str], list[Candidate]] = {}
+    by_selection: dict[tuple[bool, bool, str], list[Candidate]] = {}
     for candidate in ordered:
-        by_selection.setdefault((candidate.physical, candidate.selection), []).append(candidate)
+        by_selection.setdefault((candidate.physical, candidate.diverged, candidate.selection), []).append(candidate)
     decisions = {decision.name: decision for group in by_selection.values() for decision in _decide(group, rules, now)}
     return [decisions[candidate.name] for candidate in ordered]
 

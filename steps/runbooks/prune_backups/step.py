@@ -300,6 +300,7 @@ def _candidate(backup: Backup, leases: Mapping[str, Sequence[str]]) -> Candidate
         backup.selection,
         backup.verification_unreadable,
         backup.physical,
+        backup.diverged,
     )
 
 
