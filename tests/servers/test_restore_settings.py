@@ -2,6 +2,7 @@
 
 from contextlib import suppress
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 from backup_server import test_address
@@ -112,6 +113,44 @@ def test_replayed_statements_give_the_same_privileges_as_on_source(bank, source,
         later = live_source.restrictive_settings(kube, bank.plan())
     recover(bank, copy, later_settings=later)
     assert_same(source, copy, "SHOW GRANTS FOR clerk", "SHOW GRANTS FOR author", "SELECT @@partial_revokes")
+
+
+@pytest.mark.parametrize(
+    ("switch", "source_runs", "uncertain"),
+    [
+        pytest.param("never", True, "", marks=pytest.mark.soak),
+        pytest.param("first", True, "", marks=pytest.mark.soak),
+        pytest.param("last", True, "account clerk, account author, account caller", marks=pytest.mark.soak),
+        ("first", False, "account clerk, account author, account caller"),
+    ],
+)
+def test_accounts_are_reported_if_a_setting_is_not_confirmed(bank, copy, monkeypatch, switch, source_runs, uncertain):
+    change = "SET GLOBAL partial_revokes = ON, GLOBAL automatic_sp_privileges = OFF"
+    bank.commit("CREATE USER caller, app", "CREATE PROCEDURE bank.old() DO 0", "CREATE PROCEDURE bank.kept() DO 0")
+    bank.commit("GRANT EXECUTE ON PROCEDURE bank.old TO caller", "GRANT EXECUTE ON PROCEDURE bank.kept TO app")
+    bank.back_up()
+    bank.commit(change if switch == "first" else "DO 0")
+    bank.commit(*CLERK, "GRANT INSERT ON bank.* TO clerk", "REVOKE ALL ON bank.* FROM clerk")
+    bank.commit("CREATE USER author IDENTIFIED BY 'x'", "GRANT CREATE ROUTINE ON bank.* TO author")
+    with session(bank.primary.address, 3306, replace(ROOT, user="author", password="x")) as connection:
+        connection.cmd_query("CREATE PROCEDURE bank.p() DO 0")
+    bank.commit("DROP PROCEDURE bank.old")
+    # The result of these statements is the same with any setting.
+    bank.commit("GRANT ALL ON bank.* TO app", "REVOKE DROP ON bank.* FROM app", "DROP PROCEDURE bank.kept")
+    bank.commit("CREATE DEFINER = app PROCEDURE bank.kept() DO 1", "GRANT EXECUTE ON PROCEDURE bank.kept TO app")
+    bank.commit(change if switch == "last" else "DO 0", "CREATE PROCEDURE bank.by_root() DO 0")
+    bank.catch_up()
+    plan = bank.plan()
+    resource = SimpleNamespace(created_at=plan.backup.begin) if source_runs else None
+    kube = SimpleNamespace(namespace="tiphys", find_cluster=lambda _: resource)
+    monkeypatch.setattr(live_source, "root_credentials", lambda *_: ROOT)
+    monkeypatch.setattr(live_source, "primary_session", lambda *_: session(bank.primary.address, 3306, ROOT))
+    later, live = live_source.restrictive_settings(kube, plan), live_source.live_settings(kube, plan)
+    done = recover(bank, copy, later_settings=later, live_settings=live)
+    assert (done.verdict, done.missing_objects) == ("incomplete" if uncertain else "complete", uncertain)
+    grants = {user: f"SHOW GRANTS FOR {user}" for user in ("clerk", "author", "caller", "app")}
+    wrong = [f"account {user}" for user, show in grants.items() if sql(copy, show) != sql(bank.primary, show)]
+    assert ", ".join(wrong) == uncertain
 
 
 def test_failed_replay_resets_relaxed_settings_and_keeps_scheduler_off(bank, copy):

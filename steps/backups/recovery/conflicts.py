@@ -6,20 +6,26 @@ Conflicts are detected before any rows are loaded. If the user accepts them, the
 from __future__ import annotations
 
 import os
+from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
 
 from steps.backups.binlogs.impact.analysis import Copy, analyze
 from steps.backups.binlogs.impact.checks import TransactionRefused, log_conflicts, read_copy, refuse_conflicts
 from steps.backups.binlogs.impact.script import Script
-from steps.backups.binlogs.replay.channel import replay
+from steps.backups.binlogs.impact.stored_columns import differing_tables
+from steps.backups.binlogs.replay.channel import executed, replay
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.binlogs.values import parse_gtid
-from steps.backups.dumps.metadata import RestorePlan
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.metadata import RestorePlan, read_plan
+from steps.backups.dumps.source import S3Source
 from steps.backups.encryption import Keyring
 from steps.backups.loading.rows import Target
 from steps.backups.recovery.replay_settings import replay_relaxed
-from steps.clients.mysql.connection import Connection
+from steps.backups.recovery.uncertain_accounts import LiveValue, uncertain_accounts
+from steps.clients.mysql.binlog.stream import follow
+from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.cluster.restores.recovery import RecoveryState
 from steps.core.errors import StepError
@@ -54,6 +60,7 @@ def replay_around_conflicts(
     state: RecoveryState,
     script: Script | None,
     accept_missing: bool,
+    live_settings: Mapping[str, LiveValue] | None = None,
 ) -> tuple[dict[Gtid, list[str]], list[str]]:
     """Replay a recovery plan on a server that has loaded the plan's backup.
 
@@ -77,7 +84,14 @@ def replay_around_conflicts(
     while True:
         try:
             run = partial(replay, target.host, target.credentials, plan, Keyring.read(os.environ), script)
-            return replay_relaxed(connection, target, state, run), [conflict.subject for conflict in script.conflicts]
+            withheld = replay_relaxed(connection, target, state, run)
+            differing = [conflict.subject for conflict in script.conflicts]
+            differing += _recomputed_tables(connection, target, plan, script)
+            if live_settings is not None and script.setting_uses:
+                dump = plan.baseline or read_plan(S3Source(plan.archive.bucket, backup_prefix(plan.backup.name)))
+                recorded = dump.settings.variables
+                differing += uncertain_accounts(connection, script.setting_uses, recorded, live_settings)
+            return withheld, list(dict.fromkeys(differing))
         except TransactionRefused as error:
             partial_copy = plan.skipped or plan.backup.exclude
             if not partial_copy or error.number not in _DATA_ERRORS or state.refused.get(error.gtid) == "":
@@ -94,6 +108,26 @@ def replay_around_conflicts(
             state.refused[error.gtid] = "" if error.gtid in state.refused else error.detail
             state.save(connection)
             script = _analyze(plan, replace(copy, refused=_refusals(state)), None, accept_missing)
+
+
+def _recomputed_tables(connection: Connection, target: Target, plan: RecoveryPlan, script: Script) -> list[str]:
+    """Log and return the tables in which the applier computed other values than the source for a stored column."""
+    if not (names := list(script.stored_values.names.values())):
+        return []
+    known = executed(connection)
+    replayed = plan.gtids & known
+    if replayed & GtidSet.parse(query(connection, "SELECT @@global.gtid_purged")[0][0]):
+        reason = "a stored column that depends on a TIMESTAMP cannot be checked, because the binary log was purged"
+    else:
+        reason = (
+            "a stored column that depends on a TIMESTAMP was computed in another time zone than on the source; "
+            "compare the column with the source, or rebuild the table in a session with the right time zone"
+        )
+        with follow(target.host, target.credentials, known - replayed, wait=False) as stream, stream.long_timeout():
+            names = differing_tables(script.stored_values, stream.reader, replayed)
+    for name in names:
+        log("conflict-found", object=f"table {name}", reason=reason)
+    return [f"table {name}" for name in names]
 
 
 def _analyze(plan: RecoveryPlan, copy: Copy, dump: RestorePlan | None, accept_missing: bool) -> Script:

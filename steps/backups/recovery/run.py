@@ -25,6 +25,7 @@ from steps.backups.loading.settings_plan import with_variables
 from steps.backups.loading.stored_request import RECOVERY, Parameters, save_parameters
 from steps.backups.recovery.conflicts import foresee, replay_around_conflicts
 from steps.backups.recovery.replay_settings import source_values
+from steps.backups.recovery.uncertain_accounts import LiveValue
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.prepared_xa import announce_prepared
@@ -53,12 +54,14 @@ def recover(
     later_settings: Mapping[str, str] | None = None,
     keep_events_disabled: bool = False,
     parameters: Parameters | None = None,
+    live_settings: Mapping[str, LiveValue] | None = None,
 ) -> RestoreOutputs:
     """Recover an empty cluster to the plan's target, or resume its unfinished recovery.
 
     `later_settings` are the settings that changed on the source between the backup and the target (see `live_source`).
     Skipping transactions or excluding tables can cause conflicts with later transactions. With `accept_missing`, these
-    conflicts are listed in the outputs instead of stopping the recovery.
+    conflicts are listed in the outputs instead of stopping the recovery. If `live_settings` is given, accounts are
+    listed too if their privileges depend on a setting that it does not confirm (see `uncertain_accounts`).
 
     Raises:
         Refused: The cluster is not empty, is incompatible or is past the target, or the plan has conflicts.
@@ -108,7 +111,7 @@ def recover(
             )
             state.outputs = asdict(loaded)
             state.save(connection)
-        outputs = _replay(connection, target, plan, state, script, accept_missing)
+        outputs = _replay(connection, target, plan, state, script, accept_missing, live_settings)
         if keep_events_disabled:
             disable_events(connection, target, state)
         outputs = replace(outputs, disabled_events=list_disabled(connection, state))
@@ -198,9 +201,12 @@ def _replay(
     state: RecoveryState,
     script: Script | None,
     accept_missing: bool,
+    live_settings: Mapping[str, LiveValue] | None,
 ) -> RestoreOutputs:
     started = time.monotonic()
-    withheld, differing = replay_around_conflicts(connection, target, plan, state, script, accept_missing)
+    withheld, differing = replay_around_conflicts(
+        connection, target, plan, state, script, accept_missing, live_settings
+    )
     lost = {f"change of account {user} ({gtid})" for gtid, users in withheld.items() for user in users}
     state.missing = sorted({*state.missing, *(() if plan.only else lost)})
     state.save(connection)

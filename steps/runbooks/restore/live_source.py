@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.recovery.source_cluster import find_source
+from steps.backups.recovery.uncertain_accounts import LiveValue
 from steps.clients.mysql.connection import query
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
@@ -26,8 +28,24 @@ def restrictive_settings(kube: Kube, plan: RecoveryPlan) -> dict[str, str]:
 
     Settings that were changed after the recovery target are omitted.
     """
+    if plan.last is None:
+        return {}
+    return {
+        name: value
+        for name, (value, since) in _read(kube, plan).items()
+        if value == RESTRICTIVE[name] and since <= plan.last.time.timestamp()
+    }
+
+
+def live_settings(kube: Kube, plan: RecoveryPlan) -> dict[str, LiveValue]:
+    """Return the source's values of the `RESTRICTIVE` variables, or nothing if it is gone, recreated or unreachable."""
+    source = find_source(kube, plan.backup)
+    return _read(kube, plan) if source and source.created_at <= plan.backup.end else {}
+
+
+def _read(kube: Kube, plan: RecoveryPlan) -> dict[str, LiveValue]:
     cluster = plan.backup.cluster
-    if plan.last is None or plan.backup.namespace != kube.namespace:
+    if plan.backup.namespace != kube.namespace:
         return {}
     try:
         if (resource := kube.find_cluster(cluster)) is None:
@@ -37,8 +55,4 @@ def restrictive_settings(kube: Kube, plan: RecoveryPlan) -> dict[str, str]:
     except StepError as error:
         log("warning-given", message=f"Could not read the settings that {cluster} changed after the backup: {error}")
         return {}
-    return {
-        name: value
-        for name, (value, set_time) in current.items()
-        if value == RESTRICTIVE[name] and float(set_time or 0) <= plan.last.time.timestamp()
-    }
+    return {name: LiveValue(value, float(set_time or 0)) for name, (value, set_time) in current.items()}

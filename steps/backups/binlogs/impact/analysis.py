@@ -11,11 +11,15 @@ from steps.backups.binlogs.archive.prefetch import open_pieces
 from steps.backups.binlogs.impact.baseline import Missing, load_baseline
 from steps.backups.binlogs.impact.catalog import Catalog, Hints, Step
 from steps.backups.binlogs.impact.partial import Dependencies, narrowed
+from steps.backups.binlogs.impact.privilege_settings import PrivilegeSettings
+from steps.backups.binlogs.impact.replaced_rows import ReplacedRows
 from steps.backups.binlogs.impact.row_changes import Route, RowChanges
-from steps.backups.binlogs.impact.script import Cause, Conflict, Position, Script
+from steps.backups.binlogs.impact.script import OMIT, Cause, Conflict, Position, Script
 from steps.backups.binlogs.impact.statements import Statements
+from steps.backups.binlogs.impact.stored_columns import StoredColumns
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.binlogs.statements.query_event import is_begin, read_query
+from steps.backups.binlogs.statements.statement import parse
 from steps.backups.dumps.layout import backup_prefix
 from steps.backups.dumps.metadata import RestorePlan, read_plan
 from steps.backups.dumps.server_schema import Selection
@@ -23,6 +27,7 @@ from steps.backups.dumps.source import S3Source
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.binlog.events import QUERY, BinlogReader, Transaction
 from steps.clients.mysql.binlog.payload import plain_events
+from steps.clients.mysql.binlog.row_images import END_OF_STATEMENT, flags_of
 from steps.clients.mysql.binlog.rows import ROW_EVENTS, TABLE_ID, TABLE_MAP, TableMap, read_table_map
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
@@ -85,6 +90,9 @@ class _Pass:
         accounts = Selection(exclude_users=administrators, operator_accounts=dump.settings.operator_accounts)
         self._statements = Statements(self._catalog, accounts.user, copy.fold_case)
         self._rows = RowChanges(self._catalog)
+        self._replaced = ReplacedRows(self._catalog)
+        self._stored = StoredColumns(self._catalog)
+        self._privileges = PrivilegeSettings(dump.users, accounts.user)
         load_baseline(self._catalog, self._statements, dump, invisible_key=copy.invisible_key, missing=copy.missing)
         self._dependencies = Dependencies(self._catalog)
 
@@ -110,6 +118,8 @@ class _Pass:
         script.definitions = {name: copy[name].copy for name in script.tables if not copy[name].is_view}
         script.triggers = {name: copy[name].triggers for name in script.definitions}
         script.lacking = self._dependencies.lacking()
+        script.setting_uses = self._privileges.uses
+        self._stored.finish()
         return script
 
     def _transaction(self, transaction: Transaction, piece: int, number: int, reader: BinlogReader) -> None:
@@ -132,11 +142,20 @@ class _Pass:
                 if ROW_EVENTS[code] == "delete" and (self._plan.backup.exclude or self._plan.only) and not skipped:
                     self._rows.delete_rows(step, event, layout)
                 self._dependencies.note_rows(event, layout)
+                if not skipped:
+                    if ROW_EVENTS[code] != "delete" and not route.rule.omit:
+                        event = self._stored.follow(step, event, layout, checksum_bytes)
+                    self._replaced.follow(step, event, layout, route.rule, checksum_bytes)
+                if flags_of(event) & END_OF_STATEMENT:
+                    self._replaced.end_statement()
                 if skipped or route.inspect:
                     self._rows.change_rows(step, event, layout, route, checksum_bytes)
             elif code == QUERY and not is_begin(event, checksum_bytes):
                 step = Step(gtid, Position(piece, number, index), skipped)
-                rewrite = self._statements.follow(step, read_query(event, checksum_bytes), refused=refusal is not None)
+                query = read_query(event, checksum_bytes)
+                rewrite = self._statements.follow(step, query, refused=refusal is not None)
+                if rewrite != OMIT and not skipped:
+                    self._privileges.follow(parse(query.sql, query.schema, query.sql_mode), transaction.committed)
                 self._dependencies.note_keys()
                 if rewrite is not None and not skipped:
                     self._script.edit(step.position, rewrite)

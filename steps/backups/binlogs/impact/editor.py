@@ -11,6 +11,7 @@ from steps.backups.binlogs.statements.query_event import control_event, read_que
 from steps.clients.mysql.binlog.events import QUERY, Event
 from steps.clients.mysql.binlog.payload import plain_events
 from steps.clients.mysql.binlog.row_images import (
+    CASCADES_LOGGED,
     END_OF_STATEMENT,
     NO_FOREIGN_KEY_CHECKS,
     Image,
@@ -37,7 +38,7 @@ class _Mapped(NamedTuple):
 def edit_transaction(script: Script, start: Position, events: Iterable[Event], checksum_bytes: int) -> Iterator[Event]:
     """Yield the events of the transaction at `start`, edited for the restored copy."""
     if not script.rules and start not in script.edits:
-        yield from events
+        yield from map(_without_cascades, plain_events(events, checksum_bytes))
         return
     edits, in_transaction = script.edits.get(start, {}), False
     tables: dict[bytes, _Mapped] = {}
@@ -50,6 +51,8 @@ def edit_transaction(script: Script, start: Position, events: Iterable[Event], c
             tables[event.data[TABLE_ID]] = mapped = _Mapped(event, layout, rule)
             unsent.append(mapped)
         elif code in ROW_EVENTS:
+            if not tables[event.data[TABLE_ID]].rule.cascades:
+                event = _without_cascades(event)
             if edits or any(table.rule is not UNCHANGED for table in tables.values()):
                 omitted = edit if isinstance(edit, set) else set()
                 yield from _as_statements(event, tables[event.data[TABLE_ID]], omitted, checksum_bytes)
@@ -63,6 +66,16 @@ def edit_transaction(script: Script, start: Position, events: Iterable[Event], c
         elif code != _ROWS_QUERY:
             in_transaction |= code == QUERY
             yield event
+
+
+def _without_cascades(event: Event) -> Event:
+    """Turn off foreign key actions for a delete event whose cascades have their own events. Return others unchanged.
+
+    The applier would otherwise cascade from every deleted row. The source does not if REPLACE keeps the referenced key.
+    """
+    if ROW_EVENTS.get(event.type) == "delete" and flags_of(event) & CASCADES_LOGGED:
+        return with_flags(event, NO_FOREIGN_KEY_CHECKS)
+    return event
 
 
 def _rewritten(event: Event, rewrite: Rewrite, in_transaction: bool, checksum_bytes: int) -> Iterator[Event]:

@@ -129,12 +129,15 @@ class RowChanges:
         parents = [foreign.parent for foreign in table.copy.foreign.values()] if table.copy else []
         if not all(map(catalog.follows, parents)):
             rule = replace(rule, unchecked=True)
-        related = [*filter(None, map(catalog.copy.get, parents)), *(child for child, _ in catalog.children(name))]
+        children = [child for child, _ in catalog.children(name)]
+        related = [*filter(None, map(catalog.copy.get, parents)), *children]
         differs = (
             table.source is not table.copy
             or rule != UNCHANGED
             or any(candidate.rows for candidate in (table, *related))
         )
+        if any(child.has_differed or child.frozen or child.source is not child.copy for child in children):
+            rule = replace(rule, cascades=True)
         return Route(rule, inspect=differs or table.origin in catalog.hints.counted)
 
     def _omit_event(self, step: Step, name: Name, table: Table, misfit: str) -> None:
@@ -195,11 +198,11 @@ class RowChanges:
             return "reuses an AUTO_INCREMENT value that an older row in the copy may have"
         for foreign in table.copy.foreign.values() if table.copy else ():
             parent = self._catalog.copy.get(foreign.parent)
-            wanted = key_of(after, foreign.columns, _referenced(parent, foreign))
+            wanted = key_of(after, foreign.columns, referenced_columns(parent, foreign))
             if parent and changed & set(foreign.columns) and wanted in parent.rows.only_in_source:
                 return f"refers to a row of {foreign.parent} that is not in the copy"
         for child, foreign in self._catalog.children(name) if before is not None else ():
-            columns = _referenced(table, foreign)
+            columns = referenced_columns(table, foreign)
             if (after is None or changed & set(columns)) and _may_have_child(child, before, columns, foreign):
                 child.conflict(step.gtid, f"removes a row of {name} that rows in the copy may refer to")
                 if not (foreign.on_delete if after is None else foreign.on_update):
@@ -207,7 +210,7 @@ class RowChanges:
         return ""
 
 
-def _referenced(parent: Table | None, foreign: ForeignKey) -> tuple[str, ...]:
+def referenced_columns(parent: Table | None, foreign: ForeignKey) -> tuple[str, ...]:
     """Return the IDs of the columns that a foreign key references, or an empty tuple if they are unknown."""
     if parent is None or parent.source is None:
         return ()

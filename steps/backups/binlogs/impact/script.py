@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Mapping, Set
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import NamedTuple
 
+from steps.backups.binlogs.statements.accounts import Account
 from steps.backups.binlogs.statements.definition import Definition
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
@@ -40,6 +43,8 @@ class RowRule:
         changes_only: Whether an update sets only the values that it changed.
         always_set: Positions of the source columns that an update sets even with `changes_only`.
         unchecked: Whether inserts and updates skip foreign key checks.
+        cascades: Whether deletes cascade in the copy even if the source logged its cascades, because a child table
+            may have rows that the source lacks.
     """
 
     omit: bool = False
@@ -48,6 +53,7 @@ class RowRule:
     changes_only: bool = False
     always_set: tuple[int, ...] = ()
     unchecked: bool = False
+    cascades: bool = False
 
 
 UNCHANGED, OMIT_ROWS = RowRule(), RowRule(omit=True)
@@ -91,6 +97,34 @@ class Conflict(NamedTuple):
         return f"{self.subject}: {self.cause.reason}{others}"
 
 
+class SettingUse(NamedTuple):
+    """A statement whose effect on privileges depends on a server setting.
+
+    It is a REVOKE on the schema `name`, or CREATE or DROP of the routine `name`. For CREATE, `account` is None.
+    """
+
+    verb: str
+    committed: datetime
+    name: Name
+    account: Account | None = None
+    privileges: Set[str] = frozenset()
+
+
+@dataclass
+class StoredValues:
+    """The values that the source wrote to stored columns that depend on a TIMESTAMP. Tables are identified by number.
+
+    Attributes:
+        columns: The number of the table with a name, and the columns' positions in the copy, from a transaction on.
+        digests: A checksum of each table's values.
+        names: The name of each table after the replay.
+    """
+
+    columns: dict[Gtid, dict[Name, tuple[int, tuple[int, ...]]]] = field(default_factory=dict)
+    digests: Counter[int] = field(default_factory=Counter)
+    names: dict[int, Name] = field(default_factory=dict)
+
+
 @dataclass
 class Script:
     """The edits to apply during a replay.
@@ -118,6 +152,8 @@ class Script:
     triggers: dict[Name, set[str]] = field(default_factory=dict)
     lacking: set[Name] = field(default_factory=set)
     operator_accounts: tuple[str, ...] = ()
+    stored_values: StoredValues = field(default_factory=StoredValues)
+    setting_uses: list[SettingUse] = field(default_factory=list)
 
     @property
     def conflicting(self) -> GtidSet:

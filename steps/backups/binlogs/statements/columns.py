@@ -57,6 +57,7 @@ class Column:
         on_update: Whether the column has ON UPDATE CURRENT_TIMESTAMP.
         written_name: The name in its original case.
         labels: The values of an ENUM or SET, or empty if they are not plain string literals.
+        stored: Whether it is a STORED generated column.
     """
 
     id: str
@@ -72,6 +73,7 @@ class Column:
     on_update: bool = False
     written_name: str = field(default="", compare=False)
     labels: tuple[str, ...] = field(default=(), compare=False)
+    stored: bool = field(default=False, compare=False)
 
     @property
     def storage(self) -> tuple[object, ...]:
@@ -124,6 +126,7 @@ def read_column(cursor: Cursor, column_id: str, table_charset: str) -> Column:
         on_update=any(("UPDATE", value) in pairs for value in _CURRENT_TIME),
         written_name=name,
         labels=_labels(arguments) if word in ("ENUM", "SET") else (),
+        stored=generated and "STORED" in words,
     )
 
 
