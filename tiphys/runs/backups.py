@@ -57,6 +57,7 @@ def decisions(
                 item.selection,
                 item.verification_unreadable,
                 item.physical,
+                item.diverged,
             )
             for item in catalog.of(cluster, backup_namespace)
         ]
@@ -71,7 +72,9 @@ def backup_rows(catalog: Catalog, backups: Sequence[Backup], retention: Mapping[
             "age": age(backup.begin, catalog.at),
             "size": size(backup.size).replace(" ", ""),
             "rows": "?" if backup.rows is None else number(backup.rows),
-            "made by": backup.method + ("+key" if backup.encryption and not backup.physical else ""),
+            "made by": backup.method
+            + ("+key" if backup.encryption and not backup.physical else "")
+            + (" (diverged)" if backup.diverged else ""),
             "verified rto": _short_verification(backup.verification, catalog.at),
             "kept as": _short_reason(retention[backup.name]),
         }
@@ -136,6 +139,7 @@ def values_of(backup: Backup, decision: Decision) -> dict[str, Any]:
         "bytes": backup.size,
         "method": backup.method,
         "selection": backup.selection,
+        **({"diverged": True} if backup.diverged else {}),
         "omitted": list(backup.omitted),
         "encryption": dict(backup.encryption) if backup.encryption else None,
         "serverVersion": backup.server_version,
@@ -173,6 +177,7 @@ def page(
         "made by": backup.method,
         "owner": backup.owner,
         "contains only": backup.selection,
+        "diverged": f"has only the data of {manifest.pod}; `latest` skips it" if backup.diverged else "",
         "omitted": f"{', '.join(backup.omitted)} (broken views)" if backup.omitted else "",
         "encrypted": encryption,
         "verified": _describe_verification(backup, at),

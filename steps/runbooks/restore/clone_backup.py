@@ -24,6 +24,7 @@ from steps.backups.physical.seeding.choice import NewCluster, open_backup
 from steps.backups.physical.seeding.seed import seed
 from steps.backups.recovery import run as recovery
 from steps.backups.recovery.replay_settings import source_values
+from steps.backups.recovery.uncertain_accounts import LiveValue
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.option_file import same_value, settings_of
@@ -118,6 +119,7 @@ def finish_clone(
     accept_missing: bool,
     keep_events_disabled: bool,
     later_settings: dict[str, str],
+    live_settings: dict[str, LiveValue] | None = None,
 ) -> RestoreOutputs:
     """Replay the binlogs in `plan`, if any, on a cluster that has cloned a backup. Then start the event scheduler.
 
@@ -155,6 +157,7 @@ def finish_clone(
                 workflow=workflow,
                 accept_missing=accept_missing,
                 keep_events_disabled=keep_events_disabled,
+                live_settings=live_settings,
             )
         elif state and state.settings:
             raise Refused.because(["this cluster has an unfinished recovery. Run it with the same target as before"])

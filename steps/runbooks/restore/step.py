@@ -41,7 +41,7 @@ from steps.runbooks.restore import request
 from steps.runbooks.restore.abandon import abandon_restores
 from steps.runbooks.restore.clone_backup import finish_clone
 from steps.runbooks.restore.dry_run import describe_restore
-from steps.runbooks.restore.live_source import restrictive_settings
+from steps.runbooks.restore.live_source import live_settings, restrictive_settings
 from steps.runbooks.restore.request import restore_lease
 
 
@@ -159,6 +159,7 @@ def restore(
             accept_missing=accept_missing,
             keep_events_disabled=keep_events_disabled,
             later_settings=restrictive_settings(kube, rest) if rest else {},
+            live_settings=live_settings(kube, rest) if rest else None,
         )
         with fail_on_sigterm(), lease(bucket, cloned, workflow):
             outputs = on_primary(kube, cluster, work, never_alone)
@@ -175,6 +176,7 @@ def restore(
             parallel=parallel,
             accept_missing=accept_missing,
             later_settings=restrictive_settings(kube, plan),
+            live_settings=live_settings(kube, plan),
             parameters={**parameters, CHOSEN: plan.backup.name},
             keep_events_disabled=keep_events_disabled,
         )
