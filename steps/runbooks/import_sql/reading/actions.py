@@ -1,0 +1,22 @@
+"""The second pass over a SQL file, which yields the statements to run."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from steps.core.errors import Refused
+from steps.runbooks.import_sql.reading.interpreter import Interpreter
+from steps.runbooks.import_sql.reading.model import Action, RawStatement, Survey
+
+
+def actions(statements: Iterable[RawStatement], survey: Survey) -> Iterator[Action]:
+    """Yield the actions in the order of the file. The same file and survey always give the same actions.
+
+    Raises:
+        Refused: The survey has refusals, or the file is not the one that was surveyed.
+    """
+    if survey.refusals:
+        raise Refused.because(survey.refusals)
+    interpreter = Interpreter(Survey(survey.options), survey)
+    for statement in statements:
+        yield from interpreter.read(statement)

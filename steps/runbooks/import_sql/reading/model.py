@@ -1,0 +1,146 @@
+"""The statements of a SQL file, and the results of the two passes over it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from steps.clients.mysql.tokens import Name
+from steps.core.errors import Refused
+
+MIB = 1 << 20
+DEFAULT_SQL_MODE = (
+    "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,"
+    "NO_ENGINE_SUBSTITUTION"
+)
+
+
+class BadFile(Refused):
+    """The file cannot be imported. `line` is 0 if the cause is not in a particular line."""
+
+    def __init__(self, reason: str, line: int = 0) -> None:
+        self.reason = f"line {line}: {reason}" if line else reason
+        super().__init__(f"{self.UNCHANGED}{self.reason}.")
+
+
+class RawStatement(NamedTuple):
+    """A statement without its delimiter and leading comments, or a client command such as `source`."""
+
+    line: int
+    sql: bytes
+    client_command: bool = False
+
+
+@dataclass(frozen=True)
+class Session:
+    """The default schema and session variables that the file has set for a statement.
+
+    The file's `foreign_key_checks` and `unique_checks` are ignored. Run all actions with `foreign_key_checks=0`.
+    """
+
+    schema: str = ""
+    character_set_client: str = "utf8mb4"
+    collation_connection: str = ""
+    sql_mode: str = DEFAULT_SQL_MODE
+    time_zone: str = ""
+
+    @property
+    def sql(self) -> str:
+        """A statement that sets all the variables, but not the schema. The values were validated when they were read."""
+        collation = f", collation_connection = '{self.collation_connection}'" if self.collation_connection else ""
+        zone = f"'{self.time_zone}'" if self.time_zone else "DEFAULT"
+        return f"SET NAMES '{self.character_set_client}'{collation}, sql_mode = '{self.sql_mode}', time_zone = {zone}"
+
+
+@dataclass(frozen=True)
+class Action:
+    """A statement to run. The file's SET and USE statements are not actions; their effect is in `session`.
+
+    Attributes:
+        kind: schema, table, view, trigger, procedure, function or event.
+        sql: The adapted statement, in the character set `session.character_set_client`.
+    """
+
+    line: int
+    session: Session
+    kind: str
+    name: Name
+    sql: bytes
+
+
+class Create(Action):
+    """Creates an object, without IF NOT EXISTS or OR REPLACE. An event is always created disabled."""
+
+
+class Rows(Action):
+    """Inserts rows into a table that the file created and that has no trigger yet."""
+
+
+class Alter(Action):
+    """Alters a table or schema that the file created, or adds an index to such a table."""
+
+
+class Drop(Action):
+    """Drops an object that the file created, such as the stand-in for a view."""
+
+
+@dataclass(frozen=True)
+class Options:
+    """The inputs of both passes.
+
+    Attributes:
+        default_schema: The schema for statements before the first USE.
+        invisible_key: Whether to add an invisible primary key to a table that has no key, instead of refusing it.
+        accounts: The server's accounts as (user, host). Any other definer is replaced. None keeps all definers.
+        definer: The replacement, as (user, host). None removes the clause, so the importing account is the definer.
+        server_version: The version that decides which versioned comments are executed, such as 80400.
+        fold_case: Whether the server has lower_case_table_names=1.
+    """
+
+    default_schema: str = ""
+    invisible_key: bool = False
+    accounts: frozenset[tuple[str, str]] | None = None
+    definer: tuple[str, str] | None = None
+    server_version: int = 90700
+    fold_case: bool = False
+
+
+@dataclass
+class Note:
+    """An adaptation or a kind of skipped statement, with its number of occurrences and the line of the first."""
+
+    text: str
+    line: int
+    count: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.text} (line {self.line}" + (f" and {self.count - 1} more)" if self.count > 1 else ")")
+
+
+@dataclass
+class Survey:
+    """The result of the first pass.
+
+    Attributes:
+        schemas: Every schema that receives objects or is created, and whether the file has its CREATE DATABASE.
+        objects: The line of the first creation of each (kind, name) other than a schema, even if it is dropped later.
+        enabled_events: The events to enable after the import.
+        refusals: Reasons such as "line 7: ...", for `Refused.because`. The file can be imported if there are none.
+        row_bytes: The total size of the INSERT statements.
+        late_clauses: The ALTER TABLE clauses to fold into each CREATE TABLE, by the number of that statement.
+        folded: The numbers of the ALTER TABLE statements whose clauses were folded.
+        keyless: The numbers of the CREATE TABLE statements that get an invisible primary key.
+    """
+
+    options: Options
+    schemas: dict[str, bool] = field(default_factory=dict)
+    objects: dict[tuple[str, Name], int] = field(default_factory=dict)
+    enabled_events: list[Name] = field(default_factory=list)
+    adaptations: dict[str, Note] = field(default_factory=dict)
+    skipped: dict[str, Note] = field(default_factory=dict)
+    refusals: list[str] = field(default_factory=list)
+    statements: int = 0
+    row_bytes: int = 0
+    late_clauses: dict[int, list[str]] = field(default_factory=dict)
+    folded: set[int] = field(default_factory=set)
+    keyless: set[int] = field(default_factory=set)

@@ -1,0 +1,41 @@
+"""The first pass over a SQL file, which finds what it creates and whether it can be imported."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from steps.runbooks.import_sql.reading.interpreter import Interpreter
+from steps.runbooks.import_sql.reading.model import BadFile, Options, RawStatement, Survey
+
+MAX_REFUSALS = 10
+"""The pass ends after this many refusals, because later ones are often caused by earlier ones."""
+
+
+def survey(
+    statements: Iterable[RawStatement],
+    default_schema: str = "",
+    invisible_key: bool = False,
+    accounts: Iterable[tuple[str, str]] | None = None,
+    definer: tuple[str, str] | None = None,
+    server_version: int = Options.server_version,
+    fold_case: bool = False,
+) -> Survey:
+    """Check every statement. Faults of the file are returned in `refusals`. `Options` describes the arguments."""
+    known = None if accounts is None else frozenset(accounts)
+    result = Survey(Options(default_schema, invisible_key, known, definer, server_version, fold_case))
+    interpreter = Interpreter(result)
+    try:
+        for statement in statements:
+            try:
+                interpreter.read(statement)
+            except BadFile as error:
+                result.refusals.append(error.reason)
+            if len(result.refusals) >= MAX_REFUSALS:
+                return result
+        interpreter.finish()
+    except BadFile as error:
+        result.refusals.append(error.reason)
+    if not result.refusals and not result.schemas:
+        result.refusals.append("the file creates nothing. Import a dump that has CREATE statements")
+    del result.refusals[MAX_REFUSALS:]
+    return result
