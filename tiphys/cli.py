@@ -23,6 +23,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "templates": (LISTS, "List all templates, or show the parameters of one."),
         "submit": (RUNS, "Start a run of a template."),
         "trigger": (RUNS, "Start a run through its webhook."),
+        "import": ("tiphys.commands.import_sql", "Upload a SQL file and load it into a cluster."),
         "runs": (LISTS, "List the newest runs."),
         "wait": (RUNS, "Wait for a run to end."),
         "logs": (RUNS, "Show the logs of a run."),

@@ -315,6 +315,11 @@ def _find_schedule(cluster: Cluster, requested: str | None) -> Object | None:
             raise missing from None
 
 
+def checked_values(cluster: Cluster, template: str, pairs: Sequence[str]) -> dict[str, str]:
+    """Check NAME=VALUE pairs as `tiphys submit` does, and return the values by name."""
+    return _check_parameters(cluster, template, tuple(pairs))[1]
+
+
 def _check_parameters(
     cluster: Cluster, template: str | None, pairs: Iterable[str], schedule: Object | None = None
 ) -> tuple[str, dict[str, str], dict[str, Parameter]]:

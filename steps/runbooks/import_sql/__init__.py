@@ -1,0 +1,1 @@
+"""The `import-sql` runbook, which loads a SQL file into a cluster."""

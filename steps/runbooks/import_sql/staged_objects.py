@@ -1,0 +1,112 @@
+"""Describes the contents of the staging schemas as the plan of a restore, so that the restore's swap can finish.
+
+The server's own definitions are used instead of the file's text, because the swap parses the output of SHOW CREATE.
+They are stored in the cluster, because a run that was killed during the swap can no longer read them back.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+from typing import Any
+
+from steps.backups.dumps import ddl_writer, layout
+from steps.backups.dumps.coverage import Coverage
+from steps.backups.dumps.ddl_reader import create_table, table_shape
+from steps.backups.dumps.metadata import ChunkFile, RestorePlan, SchemaPlan, TablePlan, ViewPlan
+from steps.backups.swap.catalog import read_catalog
+from steps.backups.swap.constraints import planned_constraints
+from steps.backups.swap.staging import Name, TemporaryNames, qualified
+from steps.clients.mysql.connection import Connection, query, quoted
+from steps.cluster.restores.state import SCHEMA, Restore
+
+_TABLE = f"{SCHEMA}.import_definitions"
+_HEADER = ddl_writer.Header("", "")
+_KINDS = frozenset({"table", "function", "procedure", "library", "event", "trigger"})
+_TRIGGERS = (
+    "SELECT trigger_name FROM information_schema.triggers WHERE trigger_schema = %s AND event_object_table = %s"
+    " ORDER BY action_order, trigger_name"
+)
+
+
+def save_definitions(
+    connection: Connection, state: Restore, views: Mapping[Name, str], enabled_events: Collection[Name]
+) -> None:
+    """Store the definitions of all objects, and drop the staged triggers and foreign keys that the swap creates itself.
+
+    Args:
+        views: The SQL of each view. Views are not staged, because they may use tables that the file does not contain.
+    """
+    query(
+        connection,
+        f"CREATE TABLE IF NOT EXISTS {_TABLE} (restore_id CHAR(32) CHARACTER SET ascii, number INT,"
+        " definitions LONGTEXT NOT NULL, PRIMARY KEY (restore_id, number))",
+    )
+    schemas = TemporaryNames(state).schemas
+    for number, (live, staging) in enumerate(schemas.items()):
+        stored = _read_schema(connection, staging, {name for schema, name in enabled_events if schema == live})
+        text = json.dumps({**stored, "views": {name: sql for (schema, name), sql in views.items() if schema == live}})
+        for other_live, other_staging in schemas.items():
+            text = text.replace(quoted(other_staging), json.dumps(quoted(other_live))[1:-1])
+        query(connection, f"INSERT INTO {_TABLE} VALUES (%s, %s, %s)", [state.id, number, text])
+    for (schema, table), keys in planned_constraints(read_plan(connection, state))[1].items():
+        for key in keys:
+            query(connection, f"ALTER TABLE {qualified((schemas[schema], table))} DROP FOREIGN KEY {quoted(key.name)}")
+
+
+def _read_schema(connection: Connection, schema: str, enabled_events: Collection[str]) -> dict[str, Any]:
+    def names(sql: str, *more: str) -> list[str]:
+        return [str(row[0]) for row in query(connection, sql, [schema, *more])]
+
+    routines = "SELECT routine_name FROM information_schema.routines WHERE routine_schema = %s AND routine_type = %s"
+    sql = ddl_writer.schema(
+        connection, _HEADER, schema, functions=names(routines, "FUNCTION"), procedures=names(routines, "PROCEDURE")
+    )
+    for event in names("SELECT event_name FROM information_schema.events WHERE event_schema = %s"):
+        definition = ddl_writer.schema(connection, _HEADER, schema, events=[event])
+        sql += definition.replace(" PRESERVE DISABLE ", " PRESERVE ENABLE ", 1 if event in enabled_events else 0)
+    tables = {}
+    for _, name in sorted(read_catalog(connection, [schema]).tables):
+        triggers = names(_TRIGGERS, name)
+        tables[name] = [
+            ddl_writer.table(connection, _HEADER, schema, name),
+            ddl_writer.triggers(connection, _HEADER, schema, name, triggers) if triggers else "",
+        ]
+        for trigger in triggers:
+            query(connection, f"DROP TRIGGER {qualified((schema, trigger))}")
+    return {"sql": sql, "tables": tables}
+
+
+def read_plan(connection: Connection, state: Restore) -> RestorePlan:
+    """Return the plan for the stored definitions. It leaves out, and thus keeps, all objects that the file lacks."""
+    rows = query(connection, f"SELECT definitions FROM {_TABLE} WHERE restore_id = %s ORDER BY number", [state.id])
+    schemas = [
+        _schema_plan(name, json.loads(text)) for name, (text,) in zip(TemporaryNames(state).schemas, rows, strict=True)
+    ]
+    contents = frozenset(item for schema in schemas for item in schema.objects())
+    plan = plan_of(state.backup, state.fingerprint, ())
+    return replace(plan, schemas=tuple(schemas), coverage=Coverage(limited=_KINDS, contents=contents))
+
+
+def plan_of(place: str, fingerprint: str, schemas: Collection[str]) -> RestorePlan:
+    """Return a plan that has only the names of the schemas, which is enough to record the import."""
+    empty = tuple(SchemaPlan(name, {}, (), ()) for name in schemas)
+    return RestorePlan(place, fingerprint, layout.Instance([], {}, [], "", "", ""), False, empty, "", "", "")
+
+
+def _schema_plan(schema: str, stored: dict[str, Any]) -> SchemaPlan:
+    tables = []
+    for name, (ddl, triggers) in stored["tables"].items():
+        # The swap protects older snapshots only from tables that have a chunk.
+        chunks = (ChunkFile("", schema, name, 1, None, None),)
+        shape = table_shape(create_table(ddl) or "")
+        tables.append(TablePlan(layout.Table(schema, name, []), ddl, triggers, shape, chunks, None))
+    views = (ViewPlan(f"{schema}.{name}", "", sql) for name, sql in stored["views"].items())
+    return SchemaPlan(schema, {"sql": stored["sql"]}, tuple(tables), tuple(views))
+
+
+def delete_definitions(connection: Connection) -> None:
+    """Delete the definitions of all imports that have ended."""
+    running = f"SELECT id FROM {SCHEMA}.restores WHERE finished IS NULL"
+    query(connection, f"DELETE FROM {_TABLE} WHERE restore_id NOT IN ({running})")

@@ -1,0 +1,111 @@
+"""Runs the statements of a SQL file in the staging schemas."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
+
+from steps.backups.loading.rows import Target
+from steps.backups.swap.staging import TemporaryNames
+from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
+from steps.clients.mysql.tokens import ANSI_QUOTES, NO_BACKSLASH_ESCAPES, Token, replace_tokens, tokenize
+from steps.core.errors import StepError
+from steps.runbooks.import_sql.reading.model import Action, Rows, Session
+
+HEAD_BYTES = 600
+"""Length of the start of an INSERT that is searched for the table's name."""
+
+_ROW_ERRORS = {1062: "Duplicate entry", 1366: "Incorrect value", 1292: "Incorrect value", 1064: "Syntax error"}
+"""Short descriptions of the errors whose messages quote row values, which must not be logged."""
+_NAME_ENDS = frozenset({"(", "FOR", "SCHEDULE", "VALUES", "VALUE", "SET", "SELECT"})
+
+
+class Rejected(StepError):
+    """The server rejected a statement of the file."""
+
+    def __init__(self, action: Action, error: Exception) -> None:
+        self.errno = int(getattr(error, "errno", 0))
+        hidden = isinstance(action, Rows) and self.errno in _ROW_ERRORS
+        reason = f"{self.errno}: {_ROW_ERRORS[self.errno]}" if hidden else str(error)
+        super().__init__(
+            f"MySQL rejected line {action.line} of the file ({action.kind} {action.name}): {reason.rstrip('.')}. "
+            "Correct the file and import it again."
+        )
+
+
+@contextmanager
+def confined(target: Target, names: TemporaryNames) -> Iterator[Target]:
+    """Yield the target with a temporary account that can read and write only the staging schemas.
+
+    The server thus protects all other data, whatever a statement contains.
+    """
+    user, password = loader_of(names), f"{secrets.token_urlsafe(24)}-aA1"
+    with target.session() as connection:
+        query(connection, "CREATE USER %s@'%' IDENTIFIED BY %s", [user, password])
+        query(connection, "GRANT SESSION_VARIABLES_ADMIN, REFERENCES ON *.* TO %s@'%'", [user])
+        for schema in names.schemas.values():
+            query(connection, f"GRANT CREATE, ALTER, DROP, INDEX, SELECT, INSERT, UPDATE, DELETE ON {schema}.* TO {user}")
+    yield replace(target, credentials=replace(target.credentials, user=user, password=password))
+    with target.session() as connection:
+        query(connection, f"DROP USER {user}")
+
+
+def loader_of(names: TemporaryNames) -> str:
+    """Return the name of the temporary account."""
+    return f"{names.prefix}import"
+
+
+class StagingSession:
+    """A connection that applies each statement's session variables and redirects it to the staging schemas."""
+
+    def __init__(self, connection: Connection, staging: Mapping[str, str]) -> None:
+        self.connection, self._staging = connection, staging
+        self._current: tuple[Session, str] | None = None
+
+    def run(self, action: Action) -> int:
+        """Run a statement, and return its number of warnings. Raise Rejected if it fails."""
+        import mysql.connector
+
+        schema = self._staging.get(action.session.schema) or self._staging[action.name.schema]
+        try:
+            if self._current != (action.session, schema):
+                self.connection.cmd_query(action.session.sql)
+                self.connection.cmd_query(f"USE {schema}")
+                self._current = action.session, schema
+            return int(self.connection.cmd_query(redirected(action, self._staging))["warning_count"])
+        except mysql.connector.Error as error:
+            if not refuses_statement(error) and error.errno not in (1044, 1142, 1227, 1370):
+                raise
+            raise Rejected(action, error) from None
+
+
+def redirected(action: Action, staging: Mapping[str, str]) -> bytes:
+    """Return a statement with the staging schemas in its qualified names. Rows and program bodies are not changed."""
+    size = HEAD_BYTES if isinstance(action, Rows) else len(action.sql)
+    head = action.sql[:size].decode(errors="surrogateescape")
+    modes = {"ANSI_QUOTES": ANSI_QUOTES, "NO_BACKSLASH_ESCAPES": NO_BACKSLASH_ESCAPES}
+    tokens = tokenize(head, sum(bit for name, bit in modes.items() if name in action.session.sql_mode))
+    own = quoted(staging[action.name.schema])
+    changes: dict[Token, str] = {}
+    words = [token.word for token in tokens]
+    if action.kind == "schema":
+        at = 1 + next(at for at, word in enumerate(words) if word in ("DATABASE", "SCHEMA"))
+        named = at < len(tokens) and tokens[at].value.lower() == action.name.schema.lower()
+        if named or action.sql.upper().startswith(b"CREATE") or not words[at]:
+            changes[tokens[at]] = own
+    elif action.kind == "table" and not isinstance(action, Rows):
+        lowercase = {live.lower(): name for live, name in staging.items() if live.islower()} | dict(staging)
+        for before, token, after in zip(words, tokens[1:], words[2:], strict=False):
+            name = lowercase.get(token.value) or lowercase.get(token.value.lower())
+            if name and after == "." and before != ".":
+                changes[token] = quoted(name)
+    else:
+        start = 0 if isinstance(action, Rows) else words.index(action.kind.upper())
+        for at in range(start + 1, len(tokens) - 1):
+            if words[at + 1] == ".":
+                changes[tokens[at]] = own
+            elif words[at] in _NAME_ENDS and words[at - 1] not in (".", "TRIGGER"):
+                break
+    return replace_tokens(head, changes).encode(errors="surrogateescape") + action.sql[size:] if changes else action.sql

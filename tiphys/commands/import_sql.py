@@ -1,0 +1,100 @@
+"""``tiphys import``: upload a SQL file and start the runbook `import-sql`."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from steps.clients.kube.workflows import instance_labels
+from tiphys.commands.backups import endpoint_option
+from tiphys.commands.runs import checked_values, cluster_options, wait
+from tiphys.runs.api import Cluster
+from tiphys.runs.arguments import workflow
+from tiphys.runs.errors import Forbidden, NotFound, ToolError
+
+if TYPE_CHECKING:
+    from steps.backups.encryption import Keyring
+
+TEMPLATE = "import-sql"
+
+
+@click.command("import", epilog="\b\nExample:\n  tiphys import shop.sql.gz -c demo --schema shop --wait")
+@click.argument("file", type=click.Path(exists=True, dir_okay=False, path_type=Path))
+@click.option("-c", "--cluster", "name", metavar="NAME", required=True, help="Cluster to import into.")
+@click.option("--schema", metavar="NAME", help="Schema for the statements before the file's first USE.")
+@click.option("--replace", is_flag=True, help="Replace existing objects, and keep the old tables in another schema.")
+@click.option("--invisible-key", is_flag=True, help="Add an invisible primary key to tables without one.")
+@click.option("--parallel", metavar="NUMBER", help="Number of connections that load rows. [default: 4]")
+@click.option("--dry-run", is_flag=True, help="Upload and check the file, and show what an import would do.")
+@click.option("--wait", "then_wait", is_flag=True, help="Wait for the run to end, and exit with 1 if it fails.")
+@endpoint_option
+@cluster_options
+def import_command(
+    cluster: Cluster,
+    file: Path,
+    name: str,
+    schema: str | None,
+    replace: bool,
+    invisible_key: bool,
+    parallel: str | None,
+    dry_run: bool,
+    then_wait: bool,
+    endpoint: str | None,
+) -> None:
+    """Load the SQL file FILE into a cluster. It may be compressed with gzip, zstd or zip."""
+    from steps.core.log import Progress
+    from steps.core.parameters import as_text
+    from steps.runbooks.import_sql.stored_file import upload_file
+    from tiphys.runs.s3 import bucket_of
+    from tiphys.runs.sql_file import sql_text
+
+    if not file.is_file():
+        raise ToolError(f"{file} is not a regular file, so it cannot be read twice. Save the dump to a file first")
+    values = {"cluster": name, "schema": schema, "replace": replace, "invisible-key": invisible_key}
+    values |= {"parallel": parallel, "dry-run": dry_run}
+    pairs = [f"{key}={as_text(value)}" for key, value in values.items() if value]
+    parameters = checked_values(cluster, TEMPLATE, [*pairs, "file=imports/upload"])
+    labels = {"tiphys.dev/trigger": "submit", **instance_labels(cluster.template(TEMPLATE))}
+    keyring = _keyring(cluster)
+    with bucket_of(cluster, endpoint) as bucket:
+        bar = Progress("check and upload", 2 * file.stat().st_size, "bytes")
+        key = upload_file(bucket, sql_text(file, bar.advance), keyring)
+        bar.finish()
+        try:
+            manifest = workflow(TEMPLATE, {**parameters, "file": key}, name=None, labels=labels)
+            run = cluster.create_workflow(manifest, False)["metadata"]["name"]
+        except ToolError:
+            bucket.delete(key)
+            raise
+    if then_wait or dry_run:
+        click.echo(f"{run} started", err=True)
+        context = click.get_current_context()
+        where = {option: context.params[option] for option in ("kubeconfig", "namespace")}
+        context.invoke(wait, name=run, **where)
+    click.echo(f"{run} started; follow it with `tiphys wait {run}`")
+
+
+def _keyring(cluster: Cluster) -> Keyring | None:
+    """Return the keys that encrypt backups, or None if the installation has none."""
+    from steps.backups.encryption import SECRET, VARIABLES, Keyring
+    from steps.core.errors import BadParameters
+    from tiphys.runs.secret_names import secret_name
+
+    name = secret_name(cluster, SECRET)
+    try:
+        if keyring := Keyring.read(os.environ):
+            return keyring
+        secret = cluster.secret(name)
+        return Keyring.read({variable: secret.get(key, "") for variable, key in VARIABLES.items()})
+    except NotFound:
+        return None
+    except Forbidden as error:
+        raise ToolError(
+            f"the Secret {name} cannot be read ({error.message}), so the upload cannot be encrypted. Set the "
+            "environment variable TIPHYS_BACKUP_KEY to the key."
+        ) from error
+    except BadParameters as error:
+        raise ToolError(str(error)) from error

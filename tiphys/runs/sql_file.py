@@ -1,0 +1,71 @@
+"""Reads a local SQL file for `tiphys import`, and replaces its `source` commands with the files that they name."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from steps.runbooks.import_sql.reading.decoding import decoded
+from steps.runbooks.import_sql.reading.model import MIB, BadFile
+from steps.runbooks.import_sql.reading.splitting import split
+from tiphys.runs.errors import ToolError
+
+_SOURCE = re.compile(rb"\s*(?:source\s|\\\.)\s*(.+?)[\s;]*", re.IGNORECASE)
+
+
+def sql_text(path: Path, advance: Callable[[int], None], parents: tuple[Path, ...] = ()) -> Iterator[bytes]:
+    """Yield the uncompressed text of a file and of the files that it includes.
+
+    Args:
+        advance: Called with the number of bytes that were read from `path`. The file is read twice.
+        parents: The files that include this one.
+    """
+    try:
+        included = {
+            each.line: _included(path, each.line, found[1], parents)
+            for each in split(decoded(_blocks(path, advance)), whole_file=False)
+            if each.client_command and (found := _SOURCE.fullmatch(each.sql))
+        }
+    except BadFile as error:
+        raise ToolError(f"{path}: {error.reason}") from error
+    chunks = decoded(_blocks(path, advance))
+    if not included:
+        yield from chunks
+        return
+    number, command = 1, b""
+    for piece in (piece for chunk in chunks for piece in re.findall(rb"[^\n]*\n|[^\n]+", chunk)):
+        if number not in included:
+            yield piece
+        elif (command := command + piece).endswith(b"\n"):
+            yield from _inlined(command, included[number], (*parents, path))
+            command = b""
+        number += piece.endswith(b"\n")
+    if command:
+        yield from _inlined(command, included[number], (*parents, path))
+
+
+def _inlined(line: bytes, path: Path, parents: tuple[Path, ...]) -> Iterator[bytes]:
+    if not _SOURCE.fullmatch(line):
+        raise ToolError(f"{parents[-1]}: put the command `source {path.name}` on a line of its own")
+    yield from sql_text(path, lambda _size: None, parents)
+    yield b"\n"
+
+
+def _included(path: Path, line: int, name: bytes, parents: tuple[Path, ...]) -> Path:
+    """Return the file that a `source` command names. Links are resolved, so that no other folder can be read."""
+    folder = (*parents, path)[0].parent.resolve()
+    other = (folder / os.fsdecode(name)).resolve()
+    if other.parent != folder or not other.is_file():
+        raise ToolError(f"{path}, line {line}: {os.fsdecode(name)} is not a file in {folder}. Copy it into that folder")
+    if other in map(Path.resolve, (*parents, path)):
+        raise ToolError(f"{path}, line {line}: {other.name} includes itself. Remove that line")
+    return other
+
+
+def _blocks(path: Path, advance: Callable[[int], None]) -> Iterator[bytes]:
+    with path.open("rb") as file:
+        while block := file.read(MIB):
+            advance(len(block))
+            yield block

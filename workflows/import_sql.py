@@ -1,0 +1,35 @@
+"""Loads a SQL file from S3 into a cluster."""
+
+from __future__ import annotations
+
+from hera.workflows import Steps, WorkflowTemplate
+
+from steps.runbooks.import_sql.step import import_sql
+from workflows.pack import call, container, runbook, workflow_parameters
+from workflows.sizes import MOVING
+
+DESCRIPTION = """\
+Loads a SQL file from the bucket, such as the output of mysqldump, mariadb-dump or phpMyAdmin, into all members of a
+cluster. `tiphys import` uploads a local file and starts this runbook.
+
+The whole file is checked before anything changes. It is loaded into staging schemas, and the tables are then swapped in
+atomically. The import is refused if one of the file's objects already exists. With `replace`, the old tables move to
+schemas named `SCHEMA__before_ID`. The output `summary` lists each adaptation and skipped statement. If an import is
+interrupted, run it again.
+"""
+
+
+def build() -> WorkflowTemplate:
+    """Return the `import-sql` template."""
+    with runbook(
+        "import-sql",
+        title="Import a SQL file",
+        summary="Loads a file from mysqldump or a similar tool.",
+        description=DESCRIPTION,
+        parameters=workflow_parameters([import_sql]),
+        entrypoint="import",
+    ) as template:
+        load = container(import_sql, s3=True, backup_key=True, size=MOVING)
+        with Steps(name="import"):
+            call(import_sql, load)
+    return template
