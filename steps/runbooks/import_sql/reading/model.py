@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import ANSI_QUOTES, NO_BACKSLASH_ESCAPES, NamedTuple
 
-from steps.clients.mysql.tokens import Name
+from steps.clients.mysql.tokens import ANSI_QUOTES, NO_BACKSLASH_ESCAPES, Name
 from steps.core.errors import Refused
 
 MIB = 1 << 20
@@ -24,11 +24,15 @@ class BadFile(Refused):
 
 
 class RawStatement(NamedTuple):
-    """A statement without its delimiter and leading comments, or a client command such as `source`."""
+    """A statement without its delimiter and leading comments, or a client command such as `source`.
+
+    `literal_rows` is set if the splitter found that an INSERT has only literals, so its rows need no second scan.
+    """
 
     line: int
     sql: bytes
     client_command: bool = False
+    literal_rows: bool = False
 
 
 @dataclass(frozen=True)
@@ -45,16 +49,26 @@ class Session:
     time_zone: str = ""
 
     @property
+    def quoting(self) -> int:
+        """The bits of `sql_mode` that the tokenizer needs."""
+        return ANSI_QUOTES * ("ANSI" in self.sql_mode) | NO_BACKSLASH_ESCAPES * ("NO_BACKSLASH" in self.sql_mode)
+
+    @property
     def sql(self) -> str:
-        """A statement that sets all the variables, but not the schema. The values were validated when they were read."""
+        """A statement that sets all the variables, but not the schema. The values are already validated."""
         collation = f", collation_connection = '{self.collation_connection}'" if self.collation_connection else ""
         zone = f"'{self.time_zone}'" if self.time_zone else "DEFAULT"
-        return f"SET NAMES '{self.character_set_client}'{collation}, sql_mode = '{self.sql_mode}', time_zone = {zone}"
+        return (
+            f"SET NAMES '{self.character_set_client}'{collation}, character_set_results = utf8mb4, "
+            f"sql_mode = '{self.sql_mode}', time_zone = {zone}"
+        )
 
 
 @dataclass(frozen=True)
 class Action:
     """A statement to run. The file's SET and USE statements are not actions; their effect is in `session`.
+
+    Run it on a connection that does not allow multiple statements, because the body of a stored program is not parsed.
 
     Attributes:
         kind: schema, table, view, trigger, procedure, function or event.
@@ -128,7 +142,6 @@ class Survey:
         refusals: Reasons such as "line 7: ...", for `Refused.because`. The file can be imported if there are none.
         row_bytes: The total size of the INSERT statements.
         late_clauses: The ALTER TABLE clauses to fold into each CREATE TABLE, by the number of that statement.
-        folded: The numbers of the ALTER TABLE statements whose clauses were folded.
         keyless: The numbers of the CREATE TABLE statements that get an invisible primary key.
     """
 
@@ -142,5 +155,12 @@ class Survey:
     statements: int = 0
     row_bytes: int = 0
     late_clauses: dict[int, list[str]] = field(default_factory=dict)
-    folded: set[int] = field(default_factory=set)
     keyless: set[int] = field(default_factory=set)
+    line: int = 0
+    """The line of the statement that is being read."""
+
+    def adapt(self, text: str) -> None:
+        self.adaptations.setdefault(text, Note(text, self.line)).count += 1
+
+    def skip(self, text: str) -> None:
+        self.skipped.setdefault(text, Note(text, self.line)).count += 1

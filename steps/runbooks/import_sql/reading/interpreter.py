@@ -1,0 +1,336 @@
+"""Decides for each statement whether it is run, skipped or refused. Both passes use the same rules.
+
+A statement is run only if it is known to affect nothing but objects that the file itself created.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field, replace
+
+from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS
+from steps.clients.mysql.tokens import Name
+from steps.runbooks.import_sql.reading import programs, tables
+from steps.runbooks.import_sql.reading.model import Action, Alter, BadFile, Create, Drop, RawStatement, Rows, Survey
+from steps.runbooks.import_sql.reading.rows import INSERT_HEAD, ONLY_VALUES, batches
+from steps.runbooks.import_sql.reading.text import Text, resolved
+from steps.runbooks.import_sql.reading.variables import Variables
+
+MAX_DEFINITION_BYTES = 1 << 20
+"""The limit for a statement other than INSERT. Its tokens take about 100 times as much memory."""
+_KINDS = {"DATABASE": "schema", "SCHEMA": "schema"} | {
+    word: word.lower() for word in ("TABLE", "VIEW", *programs.PROGRAMS)
+}
+_SKIPPED = {
+    "replication": re.compile(r"(CHANGE|START|STOP|RESET) (MASTER|SLAVE|REPLICA|REPLICATION|GROUP_REPLICATION) "),
+    "binary logging": re.compile(r"(RESET|PURGE) (BINARY|MASTER) "),
+    "transaction control": re.compile(r"START TRANSACTION |(BEGIN|COMMIT) (WORK )?$"),
+    "table locks": re.compile(r"(UN)?LOCK TABLES? "),
+    "accounts and privileges": re.compile(r"(GRANT|REVOKE|(CREATE|ALTER|DROP) (USER|ROLE)) "),
+    "maintenance statements": re.compile(r"(FLUSH|ANALYZE|OPTIMIZE) "),
+    "queries": re.compile(r"(SELECT|SHOW) (?!.*\bINTO )"),
+}
+"""The statements that are never run, by the words with which they begin."""
+_ROCKSDB_PROBE = re.compile(rb"/\*!50(717|112) ((SELECT|SET) .*@rocksdb_|(DEALLOCATE PREPARE|PREPARE|EXECUTE) s\b)")
+"""Percona's mysqldump writes these statements into every file."""
+
+
+@dataclass
+class _Table:
+    """A table that the file created.
+
+    Attributes:
+        create: The CREATE TABLE statement with the keys that were added later.
+        altered: Whether an ALTER TABLE is run, so that later ones cannot be folded into `create`.
+    """
+
+    number: int
+    line: int
+    create: str
+    has_key: bool
+    has_rows: bool = False
+    altered: bool = False
+    triggers: set[Name] = field(default_factory=set)
+
+
+class Interpreter:
+    """Follows the statements of a file and records its findings in `survey`.
+
+    Args:
+        first_pass: The result of the first pass, if this is the second.
+    """
+
+    def __init__(self, survey: Survey, first_pass: Survey | None = None) -> None:
+        self.survey, self.options = survey, survey.options
+        self.first_pass = first_pass or Survey(survey.options)
+        self.variables = Variables(survey)
+        self.existing: set[tuple[str, Name]] = set()
+        self.tables: dict[Name, _Table] = {}
+        self._use(self.options.default_schema.lower() if self.options.fold_case else self.options.default_schema)
+
+    def read(self, statement: RawStatement) -> list[Action]:
+        """Return the actions for a statement, or raise BadFile with its line."""
+        self.survey.statements += 1
+        self.survey.line = statement.line
+        try:
+            return self._read(statement)
+        except BadFile as error:
+            raise BadFile(error.reason, statement.line) from error
+
+    def finish(self) -> None:
+        for name, table in self.tables.items():
+            self._require_key(name, table)
+
+    def _read(self, statement: RawStatement) -> list[Action]:
+        session, version = self.variables.session, self.options.server_version
+        if statement.client_command:
+            command = statement.sql.split()[0][:20].decode(errors="replace")
+            raise BadFile(f"the client command {command} is not run. Remove it, or put the SQL in its place")
+        if statement.literal_rows and not session.quoting:
+            return self._insert(statement.sql, checked=True)
+        if _ROCKSDB_PROBE.match(statement.sql):
+            return self._skip("settings for RocksDB")
+        sql = resolved(statement.sql, session.quoting, version)
+        if re.match(rb"(?i)(INSERT|REPLACE)\b", sql):
+            return self._insert(sql, checked=False)
+        if len(sql) > MAX_DEFINITION_BYTES:
+            raise BadFile("a statement other than INSERT must not be larger than 1 MiB. Shorten or remove it")
+        text = self._text(sql)
+        if text.words[:1] == ["CREATE"] and "TABLE" not in text.words[:4]:
+            text = self._text(resolved(statement.sql, session.quoting, version, keep_comments=True))
+        if ";" in text.words[:-1] and not (text.words[0] == "CREATE" and {*text.words} & {*programs.PROGRAMS}):
+            raise BadFile("several statements share one delimiter. End each with the current delimiter")
+        return self._dispatch(text) if text.words else []
+
+    def _dispatch(self, text: Text) -> list[Action]:
+        words = " ".join(text.words) + " "
+        for reason, pattern in _SKIPPED.items():
+            if pattern.match(words):
+                return self._skip(reason)
+        verb = text.cursor.take().word
+        if verb == "SET":
+            self.variables.assign(text)
+            return []
+        if verb == "USE":
+            self._use(text.cursor.identifier())
+            return []
+        if verb in ("TRUNCATE", "DELETE"):
+            return self._empty(text)
+        if handler := {"CREATE": self._create, "ALTER": self._alter, "DROP": self._drop}.get(verb):
+            return handler(text)
+        raise _unsupported(text)
+
+    def _insert(self, sql: bytes, checked: bool) -> list[Action]:
+        session = self.variables.session
+        if not (head := INSERT_HEAD.match(sql)):
+            raise BadFile(f"this form of the statement is not supported. {ONLY_VALUES}")
+        name = _name(self._text(head["table"]), "table")
+        if _is_system(name):
+            return self._skip("system schemas")
+        table = self._table(name)
+        if table.triggers:
+            raise BadFile(f"the rows would fire a trigger on {name}. Move CREATE TRIGGER after the rows")
+        table.has_rows = True
+        self.survey.row_bytes += len(sql)
+        parts = [sql] if checked else [head[0] + sql[a:b] for a, b in batches(sql, head.end(), session.quoting)]
+        return [Rows(self.survey.line, session, "table", name, part) for part in parts]
+
+    def _create(self, text: Text) -> list[Action]:
+        cursor = text.cursor
+        if replaces := bool(cursor.accept("OR") and cursor.accept("REPLACE")):
+            text.replace(cursor.peek(-2), cursor.peek(-1))
+        if cursor.accept("ALGORITHM"):
+            cursor.at += 2
+        programs.adapt_definer(text, self.survey)
+        if cursor.accept("SQL"):
+            cursor.at += 2
+        cursor.accept("UNIQUE", "FULLTEXT", "SPATIAL")
+        if cursor.accept("INDEX") and cursor.skip_to("ON"):
+            name = _name(text, "table")
+            if _is_system(name):
+                return self._skip("system schemas")
+            self._table(name).altered = True
+            return [self._action(Alter, "table", name, text)]
+        kind = _kind(text)
+        if optional := bool(cursor.accept("IF") and cursor.accept("NOT") and cursor.accept("EXISTS")):
+            text.replace(cursor.peek(-3), cursor.peek(-1))
+        name = _name(text, kind)
+        if _is_system(name):
+            return self._skip("system schemas")
+        dropped = []
+        if (kind, name) in self.existing:
+            if optional:
+                return self._skip("CREATE ... IF NOT EXISTS after a creation")
+            if not replaces:
+                raise BadFile(f"the file creates the {kind} {name} twice. Remove one definition")
+            dropped.append(self._remove(kind, name))
+        self.existing.add((kind, name))
+        self.survey.schemas[name.schema] = kind == "schema" or self.survey.schemas.get(name.schema, False)
+        if kind != "schema":
+            self.survey.objects.setdefault((kind, name), self.survey.line)
+        if kind == "table":
+            text = self._create_table(name, text, optional or replaces)
+        elif kind == "function":
+            programs.adapt_function(text, self.survey)
+        elif kind == "event" and programs.disable_event(text):
+            self.survey.enabled_events.append(name)
+        elif kind == "trigger":
+            cursor.skip_to("ON")
+            cursor.schema = name.schema
+            self._table(cursor.name()).triggers.add(name)
+        return [*dropped, self._action(Create, kind, name, text)]
+
+    def _create_table(self, name: Name, text: Text, edited: bool) -> Text:
+        number = self.survey.statements
+        if edited:
+            text = self._after_table_name(str(text))
+        table = self.tables[name] = _Table(number, self.survey.line, text.sql, has_key=True)
+        if clauses := self.first_pass.late_clauses.get(number):
+            text = tables.with_clauses(text, clauses)
+        tables.adapt_create(text, self.survey)
+        table.has_key = bool(tables.definition(text).key)
+        if number in self.first_pass.keyless:
+            tables.add_invisible_key(text)
+        return text
+
+    def _alter(self, text: Text) -> list[Action]:
+        kind = _kind(text)
+        unnamed = kind == "schema" and text.cursor.peek().word in ("DEFAULT", "CHARACTER", "CHARSET", "COLLATE")
+        name = Name(text.session.schema) if unnamed else _name(text, kind)
+        if _is_system(name):
+            return self._skip("system schemas")
+        if kind == "schema" and "READ" not in text.words:
+            if (kind, name) not in self.existing:
+                return self._skip("ALTER DATABASE for a schema that the file does not create")
+            return [self._action(Alter, kind, name, text)]
+        if kind != "table":
+            raise _unsupported(text)
+        table = self._table(name)
+        if text.words[text.cursor.at :] in (["DISABLE", "KEYS"], ["ENABLE", "KEYS"]):
+            return self._skip("DISABLE KEYS and ENABLE KEYS")
+        tables.adapt_alter(text, self.survey)
+        if not table.altered and (clauses := tables.late_clauses(text)):
+            create = tables.with_clauses(self._after_table_name(table.create), clauses)
+            table.create, table.has_key = create.sql, bool(tables.definition(create).key)
+            self.survey.late_clauses.setdefault(table.number, []).extend(clauses)
+            self.survey.adapt("keys and AUTO_INCREMENT moved from ALTER TABLE into CREATE TABLE")
+            return []
+        if not table.has_key and "PRIMARY" in text.words:
+            raise BadFile(f"{name} gets its primary key with other changes. Define the key in CREATE TABLE")
+        table.altered = True
+        return [self._action(Alter, kind, name, text)]
+
+    def _drop(self, text: Text) -> list[Action]:
+        kind = _kind(text)
+        optional = text.cursor.accept("IF") and text.cursor.accept("EXISTS")
+        result = []
+        for text.cursor in text.cursor.rest().split():
+            name = _name(text, kind)
+            if _is_system(name):
+                self._skip("system schemas")
+            elif (kind, name) in self.existing or (kind == "schema" and name.schema in self.survey.schemas):
+                result.append(self._remove(kind, name))
+            elif optional:
+                self._skip("DROP ... IF EXISTS before a creation")
+            else:
+                raise BadFile(f"the file drops the {kind} {name}, which it did not create. Remove the statement")
+        return result
+
+    def _remove(self, kind: str, name: Name) -> Action:
+        if kind == "schema":
+            raise BadFile(f"the file drops the schema {name} after it has used it. Remove the statement")
+        self.existing.remove((kind, name))
+        if kind == "table":
+            table = self.tables.pop(name)
+            self.existing -= {("trigger", trigger) for trigger in table.triggers}
+            if table.has_rows:
+                self._require_key(name, table)
+            elif not table.has_key:
+                self.survey.keyless.add(table.number)  # The stand-in for a view, in an old dump.
+        elif kind == "trigger":
+            for table in self.tables.values():
+                table.triggers.discard(name)
+        elif kind == "event" and name in self.survey.enabled_events:
+            self.survey.enabled_events.remove(name)
+        return self._action(Drop, kind, name, Text(f"DROP {kind.upper()} {name.sql}", self.variables.session))
+
+    def _empty(self, text: Text) -> list[Action]:
+        """Skip the TRUNCATE or DELETE that some tools write before the rows of a new table."""
+        text.cursor.accept("TABLE", "FROM")
+        name = _name(text, "table")
+        if _is_system(name):
+            return self._skip("system schemas")
+        if text.cursor or self._table(name).has_rows:
+            raise _unsupported(text)
+        return self._skip("TRUNCATE or DELETE on an empty table")
+
+    def _require_key(self, name: Name, table: _Table) -> None:
+        if table.has_key:
+            return
+        self.survey.line = table.line
+        if self.options.invisible_key and not re.search(r"(?i)\bPARTITION BY\b", table.create):
+            self.survey.keyless.add(table.number)
+            self.survey.adapt(f"invisible primary key added to {name}")
+        else:
+            advice = "" if self.options.invisible_key else ", or ask for generated invisible keys"
+            self.survey.refusals.append(
+                f"line {table.line}: {name} has no primary key, which a group requires. Add one{advice}"
+            )
+
+    def _table(self, name: Name) -> _Table:
+        if name not in self.tables:
+            raise BadFile(f"the file changes the table {name}, which it did not create. Dump it with its definition")
+        return self.tables[name]
+
+    def _action(self, action: type[Action], kind: str, name: Name, text: Text) -> Action:
+        tables.adapt_collations(text, self.survey)
+        session = self.variables.session
+        if action is Create and kind == "schema":
+            session = replace(session, schema="")
+        return action(self.survey.line, session, kind, name, text.encode())
+
+    def _text(self, sql: bytes) -> Text:
+        return Text.decode(sql, self.variables.session, self.options.fold_case)
+
+    def _after_table_name(self, create: str) -> Text:
+        text = Text(create, self.variables.session, self.options.fold_case)
+        text.cursor.skip_to("TABLE")
+        text.cursor.name()
+        return text
+
+    def _use(self, schema: str) -> None:
+        self.variables.session = replace(self.variables.session, schema=schema)
+
+    def _skip(self, reason: str) -> list[Action]:
+        self.survey.skip(reason)
+        return []
+
+
+def _kind(text: Text) -> str:
+    word = text.cursor.take().word
+    if word == "SEQUENCE":
+        raise BadFile("MySQL does not have sequences. Use an AUTO_INCREMENT column instead")
+    if word not in _KINDS:
+        raise _unsupported(text)
+    return _KINDS[word]
+
+
+def _name(text: Text, kind: str) -> Name:
+    name = Name(text.cursor.identifier()) if kind == "schema" else text.cursor.name()
+    if not name.schema:
+        raise BadFile("no schema is selected. Name the schema to import into, or add a USE statement")
+    if not (name.schema + name.table).isprintable() or not (name.table or kind == "schema"):
+        raise BadFile("a name is missing or is not valid in the file's character set. Add the right SET NAMES")
+    return name
+
+
+def _is_system(name: Name) -> bool:
+    return name.schema.lower() in SYSTEM_SCHEMAS
+
+
+def _unsupported(text: Text) -> BadFile:
+    start = " ".join(text.words[: 2 if text.words[0] in ("CREATE", "ALTER", "DROP", "LOAD") else 1])[:40]
+    return BadFile(
+        f"{start or 'this statement'} is not imported, because it could change existing data. "
+        "Remove it, and run it yourself after the import"
+    )

@@ -1,0 +1,62 @@
+"""Adapts the definitions of views and stored programs."""
+
+from __future__ import annotations
+
+from steps.clients.mysql.connection import quoted
+from steps.runbooks.import_sql.reading.model import BadFile, Survey
+from steps.runbooks.import_sql.reading.text import Text
+
+PROGRAMS = ("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT")
+_CHARACTERISTICS = {"DETERMINISTIC": 1, "NOT": 2, "NO": 2, "CONTAINS": 2, "COMMENT": 2, "LANGUAGE": 2}
+_CHARACTERISTICS |= {"READS": 3, "MODIFIES": 3, "SQL": 3}
+"""The number of tokens in each characteristic of a routine, by its first word."""
+
+
+def adapt_definer(text: Text, survey: Survey) -> None:
+    """Read the DEFINER clause at the cursor, if any, and replace an account that does not exist."""
+    cursor, options = text.cursor, survey.options
+    first = cursor.peek()
+    if not (cursor.accept("DEFINER") and cursor.accept("=")):
+        return
+    if cursor.accept("CURRENT_USER"):
+        cursor.group()
+        return
+    user, host = cursor.take().value, "%"
+    if cursor.accept("@"):
+        host = cursor.take().value
+        while cursor.peek().word in (".", "-"):
+            host += cursor.take().value + cursor.take().value
+    if options.accounts is not None and (user, host.lower()) not in options.accounts:
+        new = "@".join(map(quoted, options.definer or ()))
+        text.replace(first, cursor.peek(-1), new and f"DEFINER={new}")
+        survey.adapt(f"definer {user}@{host} does not exist and is changed to {new or 'the importing account'}")
+
+
+def adapt_function(text: Text, survey: Survey) -> None:
+    """Declare READS SQL DATA if a server with a binary log would reject the function. MySQL does not enforce it."""
+    cursor = text.cursor.rest()
+    if cursor.peek().word != "(":
+        raise BadFile("a loadable function needs a library on the server. Remove the statement")
+    if cursor.skip_to(*_CHARACTERISTICS, "BEGIN", "RETURN", "IF", "CASE", ":") == ":":
+        cursor.at -= 1  # The body begins with a label.
+    cursor.at -= 1
+    declared = set()
+    while size := _CHARACTERISTICS.get(cursor.peek().word):
+        declared.add(cursor.peek().word)
+        cursor.at += size
+    if not declared & {"DETERMINISTIC", "NO", "READS"}:
+        text.insert(cursor.peek().start, "READS SQL DATA ")
+        survey.adapt("function declared as READS SQL DATA")
+
+
+def disable_event(text: Text) -> bool:
+    """Make the event disabled, and return whether the file enables it."""
+    cursor = text.cursor.rest()
+    word = cursor.skip_to("ENABLE", "DISABLE", "COMMENT", "DO")
+    if not word:
+        raise BadFile("the event has no DO clause. Correct the statement")
+    if word == "ENABLE":
+        text.replace(cursor.peek(-1), cursor.peek(-1), "DISABLE")
+    elif word != "DISABLE":
+        text.insert(cursor.peek(-1).start, "DISABLE ")
+    return word != "DISABLE"

@@ -1,0 +1,73 @@
+"""Checks that an INSERT statement has only constant values, and splits a large one between its rows."""
+
+from __future__ import annotations
+
+import re
+from functools import cache
+
+from steps.runbooks.import_sql.reading.model import MIB, BadFile
+from steps.runbooks.import_sql.reading.text import quoted_pattern
+
+MAX_ROWS_BYTES = 2 * MIB
+_NAME = rb'(?:(?:`[^`]*+`)++|"[^"\\]*+"|[\w$\x80-\xff]++)'
+INSERT_HEAD = re.compile(
+    rb"(?:INSERT|REPLACE)\s++(?:(?:LOW_PRIORITY|HIGH_PRIORITY|DELAYED|IGNORE|INTO)\b\s*+)*+"
+    rb"(?P<table>%b(?:\.%b)?)\s*+(?:\((?:%b|[\s,])*+\)\s*+)?VALUES?\s*+(?=\()" % (_NAME, _NAME, _NAME),
+    re.IGNORECASE,
+)
+_LITERAL_BYTES = b"0123456789abcdefABCDEFx.+-,()'NUL_inry"
+"""The bytes of numbers, NULL and _binary. They cannot spell SELECT, TABLE or UPDATE."""
+_CONSTANT = re.compile(
+    rb"(?:[\s,()'+*/-]++|(?:0x[0-9a-f]++|0b[01]++|[\d.]++(?:e[+-]?\d++)?|NULL|TRUE|FALSE|DEFAULT|[bnx](?=')"
+    rb"|_(?:binary|utf8\w*+|latin1)|DATE|TIME|TIMESTAMP)(?![\w$.\x80-\xff]|\s*\()"
+    rb"|CURRENT_(?:TIMESTAMP|DATE|TIME)(?![\w$.\x80-\xff])"
+    rb"|(?:NOW|CURDATE|UUID|UUID_TO_BIN|UNHEX|FROM_BASE64|CONCAT|POINT|ST_GeomFromText|ST_GeomFromWKB"
+    rb"|JSON_OBJECT|JSON_ARRAY|STR_TO_DATE)(?=\())*+",
+    re.IGNORECASE,
+)
+"""Values whose strings were replaced by one quote. Only built-in functions that read no table are allowed."""
+ONLY_VALUES = "Only INSERT ... VALUES with constant values is imported. Load the file into a server and dump that"
+
+
+def has_only_literals(rows: bytes) -> bool:
+    """Return whether `rows` is complete and has only literals. False means that `batches` must decide."""
+    if b"\\" in rows:
+        rows = rows.replace(b"\\\\", b"??").replace(b"\\'", b"??")
+    parts = rows.split(b"'")
+    outside = b"'".join(parts[::2]).translate(None, b" \t\r\n")
+    return (
+        len(parts) % 2 == 1
+        and not outside.translate(None, _LITERAL_BYTES)
+        and outside.count(b"(") == outside.count(b"),(") + 1 == outside.count(b")")
+        and outside.endswith(b")")
+        and b"--" not in outside
+    )
+
+
+@cache
+def _patterns(quoting: int) -> tuple[re.Pattern[bytes], re.Pattern[bytes]]:
+    """Return the patterns for a string, and for a row with up to four levels of parentheses."""
+    string = quoted_pattern(quoting)
+    row = rb"(?!)"
+    for _ in range(4):
+        row = rb"\((?:[^'\"`()]++|%b|%b)*+\)" % (string, row)
+    return re.compile(string, re.DOTALL), re.compile(rb"(%b)\s*+(?:,\s*+(?=\()|\Z)" % row, re.DOTALL)
+
+
+def batches(sql: bytes, start: int, quoting: int) -> list[tuple[int, int]]:
+    """Check the rows from offset `start`, and return ranges of about `MAX_ROWS_BYTES` that hold whole rows."""
+    string, row = _patterns(quoting)
+    ranges = []
+    position = start
+    while position < len(sql):
+        if not (found := row.match(sql, position)):
+            raise BadFile(f"the statement has something other than a list of rows. {ONLY_VALUES}")
+        position = found.end()
+        if position - start >= MAX_ROWS_BYTES or position == len(sql):
+            outside = string.sub(b"'", sql[start : found.end(1)])
+            # A quoted name before a parenthesis is a call of a stored function.
+            if not _CONSTANT.fullmatch(outside) or re.search(rb"'\s*\(", outside):
+                raise BadFile(f"a value uses a function, a variable or a query. {ONLY_VALUES}")
+            ranges.append((start, found.end(1)))
+            start = position
+    return ranges

@@ -1,0 +1,167 @@
+"""Checks and adapts CREATE TABLE and ALTER TABLE statements."""
+
+from __future__ import annotations
+
+import re
+from itertools import pairwise
+
+from steps.backups.binlogs.statements.definition import Definition, create_definition
+from steps.backups.binlogs.statements.statement import parse
+from steps.clients.mysql.tokens import Cursor
+from steps.runbooks.import_sql.reading.model import BadFile, Survey
+from steps.runbooks.import_sql.reading.text import Text
+
+_CONVERTED_ENGINES = ("MYISAM", "ARIA", "MEMORY", "HEAP", "ARCHIVE", "CSV", "TOKUDB", "ROCKSDB")
+_REMOVED_OPTIONS = ("PAGE_CHECKSUM", "TRANSACTIONAL", "PAGE_COMPRESSED", "PAGE_COMPRESSION_LEVEL", "TABLESPACE")
+_KEYS = ("PRIMARY", "UNIQUE", "KEY", "INDEX", "FULLTEXT", "SPATIAL")
+_NOT_A_COLUMN = (*_KEYS, "CONSTRAINT", "FOREIGN", "CHECK")
+_MARIADB_TYPES = ("UUID", "INET4", "INET6")
+_CURRENT_TIME = ("CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP")
+_UCA1400 = re.compile(r"(?:(\w+?)_)?uca1400\w*_(a[is])_(c[is])", re.IGNORECASE)
+_COUNTER_KEY = "`my_row_id` bigint unsigned NOT NULL AUTO_INCREMENT INVISIBLE PRIMARY KEY, "
+_UUID_KEY = "`my_row_key` binary(16) NOT NULL DEFAULT (uuid_to_bin(uuid(),1)) INVISIBLE PRIMARY KEY, "
+
+
+def supported_collation(name: str, survey: Survey) -> str:
+    """Return the closest MySQL collation for one of MariaDB's uca1400 collations, and any other name unchanged."""
+    if not (found := _UCA1400.fullmatch(name.lower())):
+        return name
+    charset, accents, case = found.groups("utf8mb4")
+    if charset == "utf8mb4":
+        new = "utf8mb4_0900_as_cs" if case == "cs" else f"utf8mb4_0900_{accents}_ci"
+    else:
+        new = f"{charset}_bin" if case == "cs" else f"{charset}_unicode_520_ci"
+    survey.adapt(f"collation {name} changed to {new}")
+    return new
+
+
+def adapt_collations(text: Text, survey: Survey) -> None:
+    cursor = Cursor(text.tokens)
+    while cursor:
+        if cursor.take().word == "COLLATE":
+            cursor.accept("=")
+            if (new := supported_collation(cursor.peek().value, survey)) != cursor.peek().value:
+                text.replace(cursor.peek(), cursor.peek(), new)
+
+
+def adapt_create(text: Text, survey: Survey) -> None:
+    """Adapt a CREATE TABLE statement whose cursor is after the name."""
+    pairs = set(pairwise(text.words))
+    body = text.cursor.rest()
+    columns = body.group()
+    copies = "SELECT" in text.words or text.words.count("TABLE") > 1 or ("VALUES", "ROW") in pairs
+    if copies or not columns or columns.peek().word == "LIKE":
+        raise BadFile("CREATE TABLE copies from a table or a query. Write the columns and the rows instead")
+    if pairs & {("SYSTEM", "VERSIONING"), ("PERIOD", "FOR"), ("NEXTVAL", "(")}:
+        raise BadFile("MySQL does not have sequences, periods or system versioning. Remove them from the table")
+    for column in columns.split():
+        if column.peek().word not in _NOT_A_COLUMN:
+            _adapt_column(text, column, survey)
+    _adapt_options(text, body, survey)
+
+
+def adapt_alter(text: Text, survey: Survey) -> None:
+    """Adapt an ALTER TABLE statement whose cursor is after the name."""
+    for word, following in pairwise([*text.words, ""]):
+        renames = word == "RENAME" and following not in ("COLUMN", "INDEX", "KEY")
+        if renames or word == "TABLESPACE" or text.words.count("TABLE") > 1:
+            raise BadFile("ALTER TABLE renames the table or moves its data. Create the table in its final form")
+    for clause in text.cursor.rest().split():
+        if clause.peek().word not in ("ADD", "MODIFY", "CHANGE", "DROP", "ALTER", "RENAME"):
+            _adapt_options(text, clause, survey)
+
+
+def _adapt_column(text: Text, column: Cursor, survey: Survey) -> None:
+    column.take()
+    kind = column.take().word
+    if kind in _MARIADB_TYPES:
+        raise BadFile(f"MySQL does not have the type {kind}. Change the column to a string type")
+    if not column.skip_to("DEFAULT") or column.peek().word in ("(", "NULL", *_CURRENT_TIME):
+        return
+    first = column.take()
+    is_call = bool(first.word) and column.peek().word == "("
+    if is_call or kind.endswith(("TEXT", "BLOB", "JSON")):
+        if is_call or first.word == "-" or (first.word and column.peek().start == first.end and not column.peek().word):
+            column.skip()
+        text.insert(first.start, "(")
+        text.insert(column.peek(-1).end, ")")
+        survey.adapt("default value written as an expression")
+
+
+def _adapt_options(text: Text, options: Cursor, survey: Survey) -> None:
+    while options:
+        before = options.peek(-1)
+        first = options.take()
+        option = first.value.upper() if first.word or options.peek().word == "=" else ""
+        if option in ("DATA", "INDEX") and options.accept("DIRECTORY"):
+            option += " DIRECTORY"
+        elif option not in ("ENGINE", "ROW_FORMAT", *_REMOVED_OPTIONS) or before.word in ("(", "PARTITION"):
+            continue
+        options.accept("=")
+        last = options.take()
+        value = last.value.upper()
+        if option == "ENGINE" and value in _CONVERTED_ENGINES:
+            text.replace(last, last, "InnoDB")
+            survey.adapt(f"engine {last.value} changed to InnoDB")
+        elif option == "ENGINE" and value != "INNODB":
+            raise BadFile(f"a group cannot replicate the engine {last.value}. Use InnoDB, or remove the table")
+        elif option != "ENGINE" and (option != "ROW_FORMAT" or value in ("FIXED", "PAGE")):
+            text.replace(before if before.word == "," else first, last)
+            survey.adapt(f"table option {option} removed")
+
+
+def late_clauses(text: Text) -> list[str]:
+    """Return the clauses of an ALTER TABLE statement if it only adds keys and AUTO_INCREMENT, as phpMyAdmin's do."""
+    clauses = []
+    for clause in text.cursor.rest().split():
+        words = [token.word for token in clause.tokens] + [""] * 4
+        adds_key = words[0] == "ADD" and (words[1] in _KEYS or (words[1] == "CONSTRAINT" and words[3] in _KEYS))
+        sets_counter = words[0] in ("MODIFY", "AUTO_INCREMENT") and "AUTO_INCREMENT" in words
+        if not (adds_key or sets_counter) or "FIRST" in words or "AFTER" in words:
+            return []
+        clauses.append(text.of(clause))
+    return clauses
+
+
+def with_clauses(create: Text, clauses: list[str]) -> Text:
+    """Return a CREATE TABLE statement that includes the result of `late_clauses`."""
+    text = _after_name(create.sql, create)
+    body = text.cursor.rest()
+    items = list(body.group().split())
+    columns = {item.peek().value.lower(): item for item in items if item.peek().word not in _NOT_A_COLUMN}
+    end = body.peek(-1)
+    changed: dict[str, str] = {}
+    keys = counter = ""
+    for sql in clauses:
+        clause = Text(sql, create.session).cursor
+        verb = clause.take().word
+        clause.accept("COLUMN")
+        if verb == "ADD":
+            keys += ",\n  " + sql[clause.peek().start :]
+        elif verb == "AUTO_INCREMENT":
+            counter = " " + sql
+        else:
+            changed[clause.peek().value.lower()] = sql[clause.peek().start :]
+    for name, sql in changed.items():
+        if name not in columns:
+            raise BadFile(f"ALTER TABLE modifies the unknown column {name}. Correct the statement")
+        text.replace(columns[name].tokens[0], columns[name].tokens[-1], sql)
+    text.replace(end, end, f"{keys}){counter}")
+    return _after_name(str(text), create)
+
+
+def _after_name(sql: str, original: Text) -> Text:
+    text = Text(sql, original.session, original.cursor.fold_case)
+    text.cursor.at = original.cursor.at
+    return text
+
+
+def definition(create: Text) -> Definition:
+    if not (found := create_definition(parse(create.sql, "schema", create.session.quoting))):
+        raise BadFile("the columns and keys of the table cannot be read. Correct the statement")
+    return found
+
+
+def add_invisible_key(create: Text) -> None:
+    """Add the key that MySQL would generate, or a UUID if the table already has an AUTO_INCREMENT column."""
+    create.insert(create.cursor.peek().end, _UUID_KEY if definition(create).counter else _COUNTER_KEY)

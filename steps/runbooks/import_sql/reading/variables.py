@@ -1,0 +1,100 @@
+"""Evaluates the SET statements of a file. None of them is sent to the server as it was written."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from steps.clients.mysql.tokens import Cursor
+from steps.runbooks.import_sql.reading.model import DEFAULT_SQL_MODE, BadFile, Session, Survey
+from steps.runbooks.import_sql.reading.tables import supported_collation
+from steps.runbooks.import_sql.reading.text import CODECS, Text
+
+_TRACKED = ("character_set_client", "collation_connection", "sql_mode", "time_zone")
+_IRRELEVANT = ("character_set_results", "foreign_key_checks", "unique_checks", "sql_notes", "autocommit")
+_GLOBAL = ("GLOBAL", "PERSIST", "PERSIST_ONLY")
+_SCOPES = (*_GLOBAL, "SESSION", "LOCAL")
+_MODES = (
+    f"{DEFAULT_SQL_MODE},ALLOW_INVALID_DATES,ANSI,ANSI_QUOTES,HIGH_NOT_PRECEDENCE,IGNORE_SPACE,NO_AUTO_VALUE_ON_ZERO,"
+    "NO_BACKSLASH_ESCAPES,NO_DIR_IN_CREATE,NO_UNSIGNED_SUBTRACTION,PAD_CHAR_TO_FULL_LENGTH,PIPES_AS_CONCAT,"
+    "REAL_AS_FLOAT,STRICT_ALL_TABLES,TIME_TRUNCATE_FRACTIONAL,TRADITIONAL"
+).split(",")
+_REMOVED_MODES = ("NO_AUTO_CREATE_USER", "NO_FIELD_OPTIONS", "NO_KEY_OPTIONS", "NO_TABLE_OPTIONS", "MYSQL40", "")
+
+
+class Variables:
+    """The session variables, and the user variables in which a dump saves them."""
+
+    def __init__(self, survey: Survey) -> None:
+        self.survey = survey
+        self.session = Session()
+        self._saved: dict[str, str | None] = {}
+
+    def assign(self, text: Text) -> None:
+        cursor = text.cursor
+        cursor.accept("SET")
+        if word := cursor.accept("PASSWORD", "ROLE", "DEFAULT", "TRANSACTION"):
+            return self.survey.skip("transaction control" if word == "TRANSACTION" else "accounts and privileges")
+        if cursor.accept("STATEMENT"):
+            raise BadFile("MySQL does not have SET STATEMENT. Remove that prefix")
+        scope = ""
+        for part in cursor.split():
+            scope = part.accept(*_SCOPES) or scope
+            if part.accept("NAMES", "CHARSET") or (part.accept("CHARACTER") and part.accept("SET")):
+                self._set("character_set_client", "utf8mb4" if part.accept("DEFAULT") else part.take().value)
+                self._set("collation_connection", part.take().value if part.accept("COLLATE") else "")
+                continue
+            name = _variable(part, scope)
+            part.skip_to("=")
+            value = self._value(part, name)
+            if name.startswith("@"):
+                self._saved[name] = value
+            elif name in _TRACKED:
+                self._set(name, value)
+            elif "gtid" in name or name == "sql_log_bin":
+                self.survey.skip("GTIDs" if "gtid" in name else "binary logging")
+            elif name not in _IRRELEVANT:
+                self.survey.skip(f"SET {name}")
+        return None
+
+    def _value(self, part: Cursor, name: str) -> str | None:
+        """Return the value of an expression, or None if it is not known."""
+        if part.accept("IFNULL"):
+            part = next(part.group().split(), part)
+        if any(token.word == "(" for token in part.rest().tokens):
+            raise BadFile("SET uses a function or a query. Write the value itself, or remove the statement")
+        value: str | None
+        if part.peek().word == "@":
+            source = _variable(part)
+            value = getattr(self.session, source) if source in _TRACKED else self._saved.get(source)
+        else:
+            value = getattr(Session(), name, None) if part.accept("DEFAULT") else part.take().value
+        return None if part else value
+
+    def _set(self, name: str, value: str | None) -> None:
+        if value is None or not re.fullmatch(r"[\w,:/+ -]*", value, re.ASCII):
+            raise BadFile(f"the value for {name} is not known. Write the value itself, or remove the statement")
+        if name == "sql_mode":
+            modes = [mode.strip() for mode in value.upper().split(",")]
+            for mode in modes:
+                if mode not in _MODES and mode not in _REMOVED_MODES:
+                    raise BadFile(f"MySQL does not have the SQL mode {mode}. Remove it")
+                if mode and mode in _REMOVED_MODES:
+                    self.survey.adapt(f"SQL mode {mode} removed")
+            value = ",".join(mode for mode in modes if mode in _MODES)
+        elif name == "collation_connection":
+            value = supported_collation(value, self.survey)
+        elif name == "character_set_client" and (value := value.lower()) not in CODECS:
+            raise BadFile(f"the character set {value} is not supported. Dump with --default-character-set=utf8mb4")
+        self.session = replace(self.session, **{name: value})
+
+
+def _variable(cursor: Cursor, scope: str = "") -> str:
+    """Read a variable, and return `@name`, `GLOBAL name`, or the bare name of a session variable."""
+    if cursor.accept("@"):
+        if not cursor.accept("@"):
+            return "@" + cursor.take().value.lower()
+        if scope := cursor.accept(*_SCOPES):
+            cursor.accept(".")
+    name = cursor.take().value.lower()
+    return f"{scope} {name}" if scope in _GLOBAL else name
