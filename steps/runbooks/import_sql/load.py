@@ -6,7 +6,6 @@ The import is recorded like a restore with `replace`, so health checks and backu
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -31,10 +30,9 @@ from steps.core.log import log
 from steps.core.report.text import counted, join_names
 from steps.runbooks.import_sql.reading.actions import actions
 from steps.runbooks.import_sql.reading.decoding import decoded
-from steps.runbooks.import_sql.reading.model import RawStatement, Survey
+from steps.runbooks.import_sql.reading.model import Survey
 from steps.runbooks.import_sql.reading.splitting import split
 from steps.runbooks.import_sql.reading.survey import survey
-from steps.runbooks.import_sql.rows import needs_one_connection
 from steps.runbooks.import_sql.staged_objects import delete_definitions, plan_of, read_plan
 from steps.runbooks.import_sql.staging import stage
 from steps.runbooks.import_sql.statements import loader_of
@@ -87,7 +85,7 @@ def import_file(file: StoredFile, target: Target, request: Request) -> Result:
         StepError: The server rejected a statement.
         Temporary: S3 or the server is unavailable. Call this again.
     """
-    found, parallel = _check_file(file, target, request)
+    found = _check_file(file, target, request)
     result = Result(found)
     with target.session() as connection:
         # This session is idle during the load, and must keep the lock.
@@ -107,7 +105,8 @@ def import_file(file: StoredFile, target: Target, request: Request) -> Result:
             options = parameters_of(schema=request.schema, replace=request.replace, invisible_key=request.invisible_key)
             save_parameters(connection, state.id, {"file": file.key, **options})
             try:
-                warnings = stage(target, state, found, actions(split(decoded(file.chunks("load"))), found), parallel)
+                todo = actions(split(decoded(file.chunks("load"))), found)
+                warnings = stage(target, state, found, todo, request.parallel)
                 _check_existing(connection, found, request)
                 plan, there = read_plan(connection, state), read_existing_objects(connection)
                 save_moves(connection, state, plan_moves(connection, plan.scope, there, state.id, False, plan.coverage))
@@ -129,27 +128,19 @@ def import_file(file: StoredFile, target: Target, request: Request) -> Result:
     return result
 
 
-def _check_file(file: StoredFile, target: Target, request: Request) -> tuple[Survey, int]:
-    """Make the first pass, and return its result and the number of connections that may load the rows."""
+def _check_file(file: StoredFile, target: Target, request: Request) -> Survey:
+    """Make the first pass. Raise Refused if the file cannot be imported."""
     with target.session() as connection:
         accounts = [(str(user), str(host)) for user, host in query(connection, "SELECT user, host FROM mysql.user")]
         ((version, fold_case),) = query(connection, "SELECT VERSION(), @@lower_case_table_names")
     major, minor, patch = map(int, re.findall(r"\d+", version)[:3])
-    parallel = request.parallel
-
-    def statements() -> Iterator[RawStatement]:
-        nonlocal parallel
-        for statement in split(decoded(file.chunks("check"))):
-            if parallel > 1 and needs_one_connection(statement.sql):
-                parallel = 1
-            yield statement
-
+    statements = split(decoded(file.chunks("check")))
     number = major * 10000 + minor * 100 + patch
-    found = survey(statements(), request.schema, request.invisible_key, accounts, None, number, bool(fold_case))
+    found = survey(statements, request.schema, request.invisible_key, accounts, None, number, bool(fold_case))
     if found.refusals:
         raise Refused.because(found.refusals)
-    log("sql-file-checked", schemas=sorted(found.schemas), statements=found.statements, connections=parallel)
-    return found, parallel
+    log("sql-file-checked", schemas=sorted(found.schemas), statements=found.statements)
+    return found
 
 
 def _check_existing(connection: Connection, found: Survey, request: Request) -> list[str]:

@@ -1,7 +1,7 @@
 """Inserts the rows of a SQL file over several connections, with bounded memory.
 
 The statements for one table run in the order of the file, on one connection. They are spread over all connections only
-if the order cannot matter: they are plain INSERTs of the same form, and the first ones generated no AUTO_INCREMENT value.
+if the order cannot matter: they are plain INSERTs of one form, and the first generated no AUTO_INCREMENT value.
 """
 
 from __future__ import annotations
@@ -25,16 +25,6 @@ QUEUED_BYTES = 16 * MIB
 DEADLOCK, ATTEMPTS = 1213, 20
 
 _PLAIN_INSERT = re.compile(rb"INSERT\s+INTO\b.{1,8000}?\bVALUES", re.IGNORECASE | re.DOTALL)
-_DEPENDS_ON_SESSION = re.compile(rb"LAST_INSERT_ID\s*\(|\(\s*SELECT\s")
-
-
-def needs_one_connection(sql: bytes) -> bool:
-    """Return whether a statement may use the result of an earlier INSERT into another table."""
-    upper = sql.upper()
-    suspect = b"LAST_INSERT_ID" in upper or b"SELECT" in upper
-    if not suspect or not upper.startswith((b"INSERT", b"REPLACE")):
-        return False
-    return bool(_DEPENDS_ON_SESSION.search(re.sub(rb"'[^'\\]*(?:\\.[^'\\]*)*'", b"", upper, flags=re.DOTALL)))
 
 
 @dataclass
@@ -120,8 +110,7 @@ class RowLoader:
         """Run one transaction, and return whether it generated an AUTO_INCREMENT value."""
         session = self._sessions[number]
         for attempts_left in reversed(range(ATTEMPTS)):
-            if len(self._sessions) > 1:
-                query(session.connection, "DO LAST_INSERT_ID(0)")
+            query(session.connection, "DO LAST_INSERT_ID(0)")
             query(session.connection, "START TRANSACTION")
             try:
                 warnings = sum(map(session.run, batch))
@@ -143,10 +132,6 @@ class RowLoader:
 def _common_form(batch: Sequence[Rows]) -> bytes | None:
     """Return the text before the values, if it is the same in all statements and they are plain INSERTs."""
     found = _PLAIN_INSERT.match(batch[0].sql)
-    if found and all(rows.sql.startswith(found[0]) and not _updates(rows.sql.upper()) for rows in batch):
+    if found and all(rows.sql.startswith(found[0]) for rows in batch):
         return found[0]
     return None
-
-
-def _updates(sql: bytes) -> bool:
-    return b"DUPLICATE" in sql and bool(re.search(rb"DUPLICATE\s+KEY\s+UPDATE", sql))

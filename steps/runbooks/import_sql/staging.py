@@ -12,7 +12,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.swap.displaced_tables import with_schema_name
 from steps.backups.swap.staging import TemporaryNames
 from steps.clients.mysql.connection import Connection, query, quoted
-from steps.clients.mysql.tokens import Name
+from steps.clients.mysql.tokens import Cursor, Name, tokenize
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import Restore
 from steps.runbooks.import_sql.reading.model import Action, Create, Drop, Rows, Survey
@@ -41,6 +41,8 @@ def stage(target: Target, state: Restore, found: Survey, todo: Iterable[Action],
             elif action.kind == "table":
                 if not isinstance(action, Create):
                     loader.drain()
+                if isinstance(action, Drop):
+                    programs = _without_triggers(programs, action.name)
                 tables.run(action)
             elif action.kind != "schema":
                 programs.append(action)
@@ -61,6 +63,20 @@ def stage(target: Target, state: Restore, found: Survey, todo: Iterable[Action],
     with target.session() as connection:
         save_definitions(connection, state, views, found.enabled_events)
     return loader.warnings
+
+
+def _without_triggers(programs: list[Action], table: Name) -> list[Action]:
+    """Remove the statements for the triggers of a table that the file drops again."""
+    kept: list[Action] = []
+    on_table: dict[Name, bool] = {}
+    for action in programs:
+        if action.kind == "trigger" and isinstance(action, Create):
+            cursor = Cursor(tokenize(action.sql.decode(errors="replace")), action.name.schema)
+            cursor.skip_to("ON")
+            on_table[action.name] = cursor.name() == table
+        if action.kind != "trigger" or not on_table[action.name]:
+            kept.append(action)
+    return kept
 
 
 def _create_schema(connection: Connection, like: str, name: str) -> str:

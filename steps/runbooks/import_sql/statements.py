@@ -46,7 +46,9 @@ def confined(target: Target, names: TemporaryNames) -> Iterator[Target]:
         query(connection, "CREATE USER %s@'%' IDENTIFIED BY %s", [user, password])
         query(connection, "GRANT SESSION_VARIABLES_ADMIN, REFERENCES ON *.* TO %s@'%'", [user])
         for schema in names.schemas.values():
-            query(connection, f"GRANT CREATE, ALTER, DROP, INDEX, SELECT, INSERT, UPDATE, DELETE ON {schema}.* TO {user}")
+            query(
+                connection, f"GRANT CREATE, ALTER, DROP, INDEX, SELECT, INSERT, UPDATE, DELETE ON {schema}.* TO {user}"
+            )
     yield replace(target, credentials=replace(target.credentials, user=user, password=password))
     with target.session() as connection:
         query(connection, f"DROP USER {user}")
