@@ -9,7 +9,7 @@ import re
 from dataclasses import dataclass, field, replace
 
 from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS
-from steps.clients.mysql.tokens import Name
+from steps.clients.mysql.tokens import Cursor, Name
 from steps.runbooks.import_sql.reading import programs, tables
 from steps.runbooks.import_sql.reading.model import Action, Alter, BadFile, Create, Drop, RawStatement, Rows, Survey
 from steps.runbooks.import_sql.reading.rows import INSERT_HEAD, ONLY_VALUES, batches
@@ -124,7 +124,7 @@ class Interpreter:
         session = self.variables.session
         if not (head := INSERT_HEAD.match(sql)):
             raise BadFile(f"this form of the statement is not supported. {ONLY_VALUES}")
-        name = _name(self._text(head["table"]), "table")
+        name = _name(self._text(head["table"]).cursor, "table")
         if _is_system(name):
             return self._skip("system schemas")
         table = self._table(name)
@@ -146,7 +146,7 @@ class Interpreter:
             cursor.at += 2
         cursor.accept("UNIQUE", "FULLTEXT", "SPATIAL")
         if cursor.accept("INDEX") and cursor.skip_to("ON"):
-            name = _name(text, "table")
+            name = _name(text.cursor, "table")
             if _is_system(name):
                 return self._skip("system schemas")
             self._table(name).altered = True
@@ -154,7 +154,7 @@ class Interpreter:
         kind = _kind(text)
         if optional := bool(cursor.accept("IF") and cursor.accept("NOT") and cursor.accept("EXISTS")):
             text.replace(cursor.peek(-3), cursor.peek(-1))
-        name = _name(text, kind)
+        name = _name(text.cursor, kind)
         if _is_system(name):
             return self._skip("system schemas")
         dropped = []
@@ -196,7 +196,7 @@ class Interpreter:
     def _alter(self, text: Text) -> list[Action]:
         kind = _kind(text)
         unnamed = kind == "schema" and text.cursor.peek().word in ("DEFAULT", "CHARACTER", "CHARSET", "COLLATE")
-        name = Name(text.session.schema) if unnamed else _name(text, kind)
+        name = Name(text.session.schema) if unnamed else _name(text.cursor, kind)
         if _is_system(name):
             return self._skip("system schemas")
         if kind == "schema" and "READ" not in text.words:
@@ -224,8 +224,8 @@ class Interpreter:
         kind = _kind(text)
         optional = text.cursor.accept("IF") and text.cursor.accept("EXISTS")
         result = []
-        for text.cursor in text.cursor.rest().split():
-            name = _name(text, kind)
+        for part in text.cursor.split():
+            name = _name(part, kind)
             if _is_system(name):
                 self._skip("system schemas")
             elif (kind, name) in self.existing or (kind == "schema" and name.schema in self.survey.schemas):
@@ -257,7 +257,7 @@ class Interpreter:
     def _empty(self, text: Text) -> list[Action]:
         """Skip the TRUNCATE or DELETE that some tools write before the rows of a new table."""
         text.cursor.accept("TABLE", "FROM")
-        name = _name(text, "table")
+        name = _name(text.cursor, "table")
         if _is_system(name):
             return self._skip("system schemas")
         if text.cursor or self._table(name).has_rows:
@@ -315,8 +315,8 @@ def _kind(text: Text) -> str:
     return _KINDS[word]
 
 
-def _name(text: Text, kind: str) -> Name:
-    name = Name(text.cursor.identifier()) if kind == "schema" else text.cursor.name()
+def _name(cursor: Cursor, kind: str) -> Name:
+    name = Name(cursor.identifier()) if kind == "schema" else cursor.name()
     if not name.schema:
         raise BadFile("no schema is selected. Name the schema to import into, or add a USE statement")
     if not (name.schema + name.table).isprintable() or not (name.table or kind == "schema"):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import ANSI_QUOTES, NO_BACKSLASH_ESCAPES, NamedTuple
+from typing import NamedTuple
 
 from steps.clients.mysql.tokens import ANSI_QUOTES, NO_BACKSLASH_ESCAPES, Name
 from steps.core.errors import Refused
