@@ -48,13 +48,24 @@ def _body(delimiter: bytes, quoting: int) -> re.Pattern[bytes]:
     return re.compile(rb"(?:%b|%b|(?!%b)(?:%b))*+" % parts, re.DOTALL)
 
 
-def split(chunks: Iterable[bytes]) -> Iterator[RawStatement]:
+def split(chunks: Iterable[bytes], whole_file: bool = True) -> Iterator[RawStatement]:
     """Yield the statements and the client commands other than DELIMITER.
+
+    Args:
+        whole_file: False for a file that includes others or is included. Its trailer may be in another file.
 
     Raises:
         BadFile: A statement is too large, or the file is cut off.
     """
-    return _Splitter(chunks).statements()
+    splitter = _Splitter(chunks)
+    yield from splitter.statements()
+    if whole_file and splitter.missing:
+        name, line = splitter.missing.popitem()
+        raise BadFile(
+            f"the file seems to be cut off, because line {line} requires {name} at its end. "
+            "Copy or dump it again. If the file is complete, append that line",
+            splitter.line - 1,
+        )
 
 
 class _Splitter:
@@ -81,12 +92,6 @@ class _Splitter:
                 self._track(self._take(comment.end()))
             elif (statement := self._literal_insert() or self._command() or self._statement()).sql:
                 yield statement
-        for name, line in self.missing.items():
-            raise BadFile(
-                f"the file seems to be cut off, because line {line} requires {name} at its end. "
-                "Copy or dump it again. If the file is complete, append that line",
-                self.line - 1,
-            )
 
     def _read(self) -> None:
         """Double the unread part of the buffer, so that a large statement is scanned only a few times."""
