@@ -100,7 +100,7 @@ def test_rows_keep_their_order_if_it_matters(group, bucket, sql, monkeypatch):
     monkeypatch.setattr(rows, "TRANSACTION_BYTES", 1)
     numbers = range(1, 41)
     text = TABLE + "".join(f"INSERT INTO t (n) VALUES ({n});\n" for n in numbers)
-    text += "CREATE TABLE u LIKE t;\n" + "".join(f"INSERT INTO u VALUES ({n}, 0);\n" for n in numbers)
+    text += TABLE.replace(" t ", " u ") + "".join(f"INSERT INTO u VALUES ({n}, 0);\n" for n in numbers)
     text += "".join(f"REPLACE INTO u VALUES (40, {n});\n" for n in numbers)
     import_text(bucket, group, text, schema="shop")
     assert sql("SELECT * FROM shop.t ORDER BY 1") == [(n, n) for n in numbers]

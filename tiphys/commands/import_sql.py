@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -28,7 +29,7 @@ TEMPLATE = "import-sql"
 @click.option("--replace", is_flag=True, help="Replace existing objects, and keep the old tables in another schema.")
 @click.option("--invisible-key", is_flag=True, help="Add an invisible primary key to tables without one.")
 @click.option("--parallel", metavar="NUMBER", help="Number of connections that load rows. [default: 4]")
-@click.option("--dry-run", is_flag=True, help="Upload and check the file, and show what an import would do.")
+@click.option("--dry-run", is_flag=True, help="Upload and check the file, and wait for the plan of an import.")
 @click.option("--wait", "then_wait", is_flag=True, help="Wait for the run to end, and exit with 1 if it fails.")
 @endpoint_option
 @cluster_options
@@ -45,7 +46,6 @@ def import_command(
     endpoint: str | None,
 ) -> None:
     """Load the SQL file FILE into a cluster. It may be compressed with gzip, zstd or zip."""
-    from steps.core.log import Progress
     from steps.core.parameters import as_text
     from steps.runbooks.import_sql.stored_file import upload_file
     from tiphys.runs.s3 import bucket_of
@@ -60,9 +60,8 @@ def import_command(
     labels = {"tiphys.dev/trigger": "submit", **instance_labels(cluster.template(TEMPLATE))}
     keyring = _keyring(cluster)
     with bucket_of(cluster, endpoint) as bucket:
-        bar = Progress("check and upload", 2 * file.stat().st_size, "bytes")
-        key = upload_file(bucket, sql_text(file, bar.advance), keyring)
-        bar.finish()
+        with click.progressbar(length=2 * file.stat().st_size, label="Checking and uploading", file=sys.stderr) as bar:
+            key = upload_file(bucket, sql_text(file, bar.update), keyring)
         try:
             manifest = workflow(TEMPLATE, {**parameters, "file": key}, name=None, labels=labels)
             run = cluster.create_workflow(manifest, False)["metadata"]["name"]

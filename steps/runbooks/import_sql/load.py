@@ -95,7 +95,7 @@ def import_file(file: StoredFile, target: Target, request: Request) -> Result:
         state = None if request.dry_run else _end_earlier_imports(connection, target, file, found, request)
         if state is None:
             if existing := _check_existing(connection, found, request):
-                result.notes.append(f"Replaced: {join_names(existing)}.")
+                result.notes.append(f"Existing objects that it replaces: {join_names(existing)}.")
             if request.dry_run:
                 return result
             plan = plan_of(PLACE + file.key[-400:], file.sha256, found.schemas)
