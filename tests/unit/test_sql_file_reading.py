@@ -52,12 +52,12 @@ DELIMITER ;
 """
 PHPMYADMIN = b"""-- phpMyAdmin SQL Dump
 START TRANSACTION;
-CREATE TABLE IF NOT EXISTS `wp_posts` (`ID` bigint NOT NULL, `name` varchar(9)) ENGINE=MyISAM;
+CREATE TABLE IF NOT EXISTS `wp_posts` (`ID` bigint NOT NULL, `parent` bigint, `name` varchar(9)) ENGINE=MyISAM;
 INSERT INTO `wp_posts` (`ID`, `name`) VALUES
 (1, 'it''s');
 ALTER TABLE `wp_posts` ADD PRIMARY KEY (`ID`), ADD KEY `name` (`name`(3));
 ALTER TABLE `wp_posts` MODIFY `ID` bigint NOT NULL AUTO_INCREMENT, AUTO_INCREMENT=7;
-ALTER TABLE `wp_posts` ADD CONSTRAINT `c` FOREIGN KEY (`ID`) REFERENCES `wp_posts` (`ID`);
+ALTER TABLE `wp_posts` ADD CONSTRAINT `c` FOREIGN KEY (`parent`) REFERENCES `wp_posts` (`ID`);
 COMMIT;
 """
 
@@ -185,8 +185,8 @@ def test_keys_that_follow_the_rows_are_moved_into_create_table():
     _, found = read(PHPMYADMIN)
     assert [type(action) for action in found] == [Create, Rows, Alter]
     assert words(found[0]) == (
-        "CREATE TABLE `wp_posts` (`ID` bigint NOT NULL AUTO_INCREMENT, `name` varchar(9), PRIMARY KEY (`ID`), "
-        "KEY `name` (`name`(3))) AUTO_INCREMENT=7 ENGINE=InnoDB"
+        "CREATE TABLE `wp_posts` (`ID` bigint NOT NULL AUTO_INCREMENT, `parent` bigint, `name` varchar(9), "
+        "PRIMARY KEY (`ID`), KEY `name` (`name`(3))) AUTO_INCREMENT=7 ENGINE=InnoDB"
     )
 
 
@@ -273,9 +273,12 @@ def test_statement_outside_the_allow_list_is_refused(statement):
         read(TABLE + statement.encode() + b";\n")
 
 
-def test_second_statement_under_another_delimiter_is_refused():
+@pytest.mark.parametrize(
+    "first", [b"ALTER TABLE t ADD b int", b"CREATE PROCEDURE p() DO 1", b"CREATE PROCEDURE p() BEGIN DO 1; END"]
+)
+def test_second_statement_under_another_delimiter_is_refused(first):
     with pytest.raises(Refused, match="line 3: several statements"):
-        read(TABLE + b"DELIMITER //\nALTER TABLE t ADD b int; DROP DATABASE old//\n")
+        read(TABLE + b"DELIMITER //\n" + first + b"; DROP DATABASE old//\n")
 
 
 @pytest.mark.parametrize(
@@ -286,3 +289,26 @@ def test_statement_about_the_server_or_existing_data_is_skipped(statement):
     result, found = read(statement.encode() + b";" + TABLE)
     assert result.skipped
     assert [(action.sql, action.session) for action in found] == [(TABLE[:-2], read(TABLE)[1][0].session)]
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        b"IF 1 THEN DO 1; DO 2; END IF",
+        b"l: BEGIN BEGIN END; IF 1 THEN DO CASE WHEN 1 THEN 2 END; END IF; DO 1; END l;",
+    ],
+)
+def test_semicolons_in_a_compound_statement_are_accepted(body):
+    _, (procedure,) = read(b"DELIMITER //\nCREATE PROCEDURE p() %b//\n" % body)
+    assert procedure.sql.endswith(body)
+
+
+def test_values_of_generated_columns_are_replaced():
+    _, found = read(
+        b"CREATE TABLE t (h int INVISIBLE, id int PRIMARY KEY, g text AS (id) STORED, v text);\n"
+        b"INSERT INTO t VALUES\n(1,'a,''(',''),\n(2,NULL,'b');\nINSERT INTO t (`G`, id) VALUES (UNHEX('1'),3);"
+    )
+    assert [action.sql for action in found[1:]] == [
+        b"INSERT INTO t VALUES\n(1,DEFAULT,''),(2,DEFAULT,'b')",
+        b"INSERT INTO t (`G`, id) VALUES (DEFAULT,3)",
+    ]

@@ -7,12 +7,23 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 
 from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.tokens import Cursor, Name
 from steps.runbooks.import_sql.reading import programs, tables
-from steps.runbooks.import_sql.reading.model import Action, Alter, BadFile, Create, Drop, RawStatement, Rows, Survey
-from steps.runbooks.import_sql.reading.rows import INSERT_HEAD, ONLY_VALUES, batches
+from steps.runbooks.import_sql.reading.model import (
+    Action,
+    Alter,
+    BadFile,
+    Create,
+    Drop,
+    RawStatement,
+    Rows,
+    Session,
+    Survey,
+)
+from steps.runbooks.import_sql.reading.rows import INSERT_HEAD, ONLY_VALUES, batches, with_defaults
 from steps.runbooks.import_sql.reading.text import Text, resolved
 from steps.runbooks.import_sql.reading.variables import Variables
 
@@ -42,6 +53,7 @@ class _Table:
     Attributes:
         create: The CREATE TABLE statement with the keys that were added later.
         altered: Whether an ALTER TABLE is run, so that later ones cannot be folded into `create`.
+        visible: The columns that an INSERT without a column list fills.
     """
 
     number: int
@@ -51,17 +63,20 @@ class _Table:
     has_rows: bool = False
     altered: bool = False
     triggers: set[Name] = field(default_factory=set)
+    visible: list[str] = field(default_factory=list)
+    generated: set[str] = field(default_factory=set)
 
 
 class Interpreter:
     """Follows the statements of a file and records its findings in `survey`.
 
     Args:
-        first_pass: The result of the first pass, if this is the second.
+        first_pass: The result of the first pass, if this is the second. Only the second pass returns rows.
     """
 
     def __init__(self, survey: Survey, first_pass: Survey | None = None) -> None:
         self.survey, self.options = survey, survey.options
+        self.second_pass = first_pass is not None
         self.first_pass = first_pass or Survey(survey.options)
         self.variables = Variables(survey)
         self.existing: set[tuple[str, Name]] = set()
@@ -98,7 +113,7 @@ class Interpreter:
         text = self._text(sql)
         if text.words[:1] == ["CREATE"] and "TABLE" not in text.words[:4]:
             text = self._text(resolved(statement.sql, session.quoting, version, keep_comments=True))
-        if ";" in text.words[:-1] and not (text.words[0] == "CREATE" and {*text.words} & {*programs.PROGRAMS}):
+        if programs.has_second_statement(text.words):
             raise BadFile("several statements share one delimiter. End each with the current delimiter")
         return self._dispatch(text) if text.words else []
 
@@ -124,7 +139,7 @@ class Interpreter:
         session = self.variables.session
         if not (head := INSERT_HEAD.match(sql)):
             raise BadFile(f"this form of the statement is not supported. {ONLY_VALUES}")
-        name = _name(self._text(head["table"]).cursor, "table")
+        name = _table_name(head["table"], session, self.options.fold_case)
         if _is_system(name):
             return self._skip("system schemas")
         table = self._table(name)
@@ -132,8 +147,21 @@ class Interpreter:
             raise BadFile(f"the rows would fire a trigger on {name}. Move CREATE TRIGGER after the rows")
         table.has_rows = True
         self.survey.row_bytes += len(sql)
-        parts = [sql] if checked else [head[0] + sql[a:b] for a, b in batches(sql, head.end(), session.quoting)]
-        return [Rows(self.survey.line, session, "table", name, part) for part in parts]
+        ranges = [(head.end(), len(sql))] if checked else batches(sql, head.end(), session.quoting)
+        if generated := self._generated_positions(table, head["columns"]):
+            self.survey.adapt("values of generated columns left to the server")
+        result: list[Action] = []
+        for start, end in ranges if self.second_pass else ():
+            rows = with_defaults(sql[start:end], generated, session.quoting) if generated else sql[start:end]
+            result.append(Rows(self.survey.line, session, "table", name, head[0] + rows))
+        return result
+
+    def _generated_positions(self, table: _Table, columns: bytes | None) -> set[int]:
+        """Find the generated columns in a row. mariadb-dump writes their values, which MySQL rejects."""
+        if not table.generated or table.altered:
+            return set()
+        names = [part.take().value.lower() for part in self._text(columns).cursor.split()] if columns else table.visible
+        return {position for position, name in enumerate(names) if name in table.generated}
 
     def _create(self, text: Text) -> list[Action]:
         cursor = text.cursor
@@ -141,7 +169,7 @@ class Interpreter:
             text.replace(cursor.peek(-2), cursor.peek(-1))
         if cursor.accept("ALGORITHM"):
             cursor.at += 2
-        programs.adapt_definer(text, self.survey)
+        new_definer = programs.adapt_definer(text, self.options)
         if cursor.accept("SQL"):
             cursor.at += 2
         cursor.accept("UNIQUE", "FULLTEXT", "SPATIAL")
@@ -157,6 +185,8 @@ class Interpreter:
         name = _name(text.cursor, kind)
         if _is_system(name):
             return self._skip("system schemas")
+        if new_definer:
+            self.survey.adapt(new_definer)
         dropped = []
         if (kind, name) in self.existing:
             if optional:
@@ -188,7 +218,10 @@ class Interpreter:
         if clauses := self.first_pass.late_clauses.get(number):
             text = tables.with_clauses(text, clauses)
         tables.adapt_create(text, self.survey)
-        table.has_key = bool(tables.definition(text).key)
+        definition = tables.definition(text)
+        table.has_key = bool(definition.key)
+        table.generated = {column.name for column in definition.columns if column.generated}
+        table.visible = tables.visible_columns(text)
         if number in self.first_pass.keyless:
             tables.add_invisible_key(text)
         return text
@@ -322,6 +355,11 @@ def _name(cursor: Cursor, kind: str) -> Name:
     if not (name.schema + name.table).isprintable() or not (name.table or kind == "schema"):
         raise BadFile("a name is missing or is not valid in the file's character set. Add the right SET NAMES")
     return name
+
+
+@lru_cache(maxsize=16)
+def _table_name(sql: bytes, session: Session, fold_case: bool) -> Name:
+    return _name(Text.decode(sql, session, fold_case).cursor, "table")
 
 
 def _is_system(name: Name) -> bool:

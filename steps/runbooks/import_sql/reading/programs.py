@@ -2,25 +2,28 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 from steps.clients.mysql.connection import quoted
-from steps.runbooks.import_sql.reading.model import BadFile, Survey
+from steps.runbooks.import_sql.reading.model import BadFile, Options, Survey
 from steps.runbooks.import_sql.reading.text import Text
 
 PROGRAMS = ("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT")
+_BLOCKS = ("IF", "CASE", "LOOP", "WHILE", "REPEAT")
 _CHARACTERISTICS = {"DETERMINISTIC": 1, "NOT": 2, "NO": 2, "CONTAINS": 2, "COMMENT": 2, "LANGUAGE": 2}
 _CHARACTERISTICS |= {"READS": 3, "MODIFIES": 3, "SQL": 3}
 """The number of tokens in each characteristic of a routine, by its first word."""
 
 
-def adapt_definer(text: Text, survey: Survey) -> None:
-    """Read the DEFINER clause at the cursor, if any, and replace an account that does not exist."""
-    cursor, options = text.cursor, survey.options
+def adapt_definer(text: Text, options: Options) -> str:
+    """Read the DEFINER clause at the cursor, if any. If it is replaced, return a description of the change."""
+    cursor = text.cursor
     first = cursor.peek()
     if not (cursor.accept("DEFINER") and cursor.accept("=")):
-        return
+        return ""
     if cursor.accept("CURRENT_USER"):
         cursor.group()
-        return
+        return ""
     user, host = cursor.take().value, "%"
     if cursor.accept("@"):
         host = cursor.take().value
@@ -29,7 +32,8 @@ def adapt_definer(text: Text, survey: Survey) -> None:
     if options.accounts is not None and (user, host.lower()) not in options.accounts:
         new = "@".join(map(quoted, options.definer or ()))
         text.replace(first, cursor.peek(-1), new and f"DEFINER={new}")
-        survey.adapt(f"definer {user}@{host} does not exist and is changed to {new or 'the importing account'}")
+        return f"definer {user}@{host} does not exist and is changed to {new or 'the importing account'}"
+    return ""
 
 
 def adapt_function(text: Text, survey: Survey) -> None:
@@ -60,3 +64,17 @@ def disable_event(text: Text) -> bool:
     elif word != "DISABLE":
         text.insert(cursor.peek(-1).start, "DISABLE ")
     return word != "DISABLE"
+
+
+def has_second_statement(words: list[str]) -> bool:
+    """Return whether text follows a semicolon that is not inside the body of a stored program."""
+    is_program = words[:1] == ["CREATE"] and any(word in words for word in PROGRAMS)
+    if is_program and any(word == "END" and kind in _BLOCKS for word, kind in pairwise(words[-4:])):
+        return False
+    depth = 0
+    for before, word, after in zip(words, words[1:], words[2:], strict=False):
+        depth += is_program and word == "BEGIN"
+        depth -= word == "END" and before in (";", "BEGIN") and after not in _BLOCKS
+        if word == ";" and depth <= 0:
+            return True
+    return False

@@ -12,7 +12,7 @@ MAX_ROWS_BYTES = 2 * MIB
 _NAME = rb'(?:(?:`[^`]*+`)++|"[^"\\]*+"|[\w$\x80-\xff]++)'
 INSERT_HEAD = re.compile(
     rb"(?:INSERT|REPLACE)\s++(?:(?:LOW_PRIORITY|HIGH_PRIORITY|DELAYED|IGNORE|INTO)\b\s*+)*+"
-    rb"(?P<table>%b(?:\.%b)?)\s*+(?:\((?:%b|[\s,])*+\)\s*+)?VALUES?\s*+(?=\()" % (_NAME, _NAME, _NAME),
+    rb"(?P<table>%b(?:\.%b)?)\s*+(?:\((?P<columns>(?:%b|[\s,])*+)\)\s*+)?VALUES?\s*+(?=\()" % (_NAME, _NAME, _NAME),
     re.IGNORECASE,
 )
 _LITERAL_BYTES = b"0123456789abcdefABCDEFx.+-,()'NUL_inry"
@@ -45,18 +45,19 @@ def has_only_literals(rows: bytes) -> bool:
 
 
 @cache
-def _patterns(quoting: int) -> tuple[re.Pattern[bytes], re.Pattern[bytes]]:
-    """Return the patterns for a string, and for a row with up to four levels of parentheses."""
+def _patterns(quoting: int) -> tuple[re.Pattern[bytes], ...]:
+    """Return the patterns for a string, for a row with up to four levels of parentheses, and for one value."""
     string = quoted_pattern(quoting)
     row = rb"(?!)"
     for _ in range(4):
         row = rb"\((?:[^'\"`()]++|%b|%b)*+\)" % (string, row)
-    return re.compile(string, re.DOTALL), re.compile(rb"(%b)\s*+(?:,\s*+(?=\()|\Z)" % row, re.DOTALL)
+    value = rb"(?:[^'\"`(),]++|%b|%b)++" % (string, row)
+    return tuple(re.compile(each, re.DOTALL) for each in (string, rb"(%b)\s*+(?:,\s*+(?=\()|\Z)" % row, value))
 
 
 def batches(sql: bytes, start: int, quoting: int) -> list[tuple[int, int]]:
     """Check the rows from offset `start`, and return ranges of about `MAX_ROWS_BYTES` that hold whole rows."""
-    string, row = _patterns(quoting)
+    string, row, _ = _patterns(quoting)
     ranges = []
     position = start
     while position < len(sql):
@@ -71,3 +72,12 @@ def batches(sql: bytes, start: int, quoting: int) -> list[tuple[int, int]]:
             ranges.append((start, found.end(1)))
             start = position
     return ranges
+
+
+def with_defaults(rows: bytes, positions: set[int], quoting: int) -> bytes:
+    """Replace the values at `positions` with DEFAULT, in rows that were already checked."""
+    _, row, value = _patterns(quoting)
+    return b",".join(
+        b"(%b)" % b",".join(b"DEFAULT" if at in positions else old for at, old in enumerate(value.findall(each[1:-1])))
+        for each in row.findall(rows)
+    )

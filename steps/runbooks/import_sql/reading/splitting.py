@@ -145,6 +145,8 @@ class _Splitter:
         if complete:
             statement = RawStatement(self.line, self._take(end, len(self.delimiter)))
             self._track(statement.sql)
+            if len(statement.sql) > _LOOKAHEAD:
+                self._read()  # This frees the large buffer.
             if _SET.match(statement.sql):
                 with suppress(BadFile):  # The survey reports it.
                     session = self.variables.session

@@ -162,6 +162,12 @@ def definition(create: Text) -> Definition:
     return found
 
 
+def visible_columns(create: Text) -> list[str]:
+    items = create.cursor.rest().group().split()
+    columns = (item for item in items if item.peek().word not in _NOT_A_COLUMN)
+    return [column.tokens[0].value.lower() for column in columns if column.take() and not column.skip_to("INVISIBLE")]
+
+
 def add_invisible_key(create: Text) -> None:
     """Add the key that MySQL would generate, or a UUID if the table already has an AUTO_INCREMENT column."""
     create.insert(create.cursor.peek().end, _UUID_KEY if definition(create).counter else _COUNTER_KEY)
