@@ -8,6 +8,7 @@ from mysql_group import ROOT
 
 from steps.backups.encryption import Key, Keyring
 from steps.backups.swap import replace as swap
+from steps.backups.swap.rename import Swap
 from steps.clients.mysql.connection import query, session
 from steps.core.errors import Refused, StepError
 from steps.runbooks.import_sql import load, rows, statements
@@ -38,6 +39,7 @@ def sql(group):
     "options",
     [
         ("--databases", "shop"),
+        pytest.param(("--all-databases",), marks=pytest.mark.soak),
         pytest.param(
             ("--set-gtid-purged=OFF", "--skip-extended-insert", "--hex-blob", "-B", "shop"), marks=pytest.mark.soak
         ),
@@ -90,7 +92,7 @@ def test_rejected_row_changes_nothing_and_is_not_quoted(group, bucket, sql):
 
 def test_statement_that_misses_the_staging_schema_cannot_change_live_rows(group, bucket, sql, monkeypatch):
     import_text(bucket, group[:1], TABLE, schema="shop")
-    monkeypatch.setattr(statements, "redirected", lambda action, _staging: action.sql)
+    monkeypatch.setattr(statements, "redirected", lambda action, *_rest: action.sql)
     with pytest.raises(StepError, match="denied"):
         import_text(bucket, group, TABLE + "INSERT INTO shop.t VALUES (1, 1);", schema="shop", replace=True)
     assert not sql("SELECT * FROM shop.t")
@@ -107,18 +109,52 @@ def test_rows_keep_their_order_if_it_matters(group, bucket, sql, monkeypatch):
     assert sql("SELECT COUNT(*), SUM(n) FROM shop.u") == [(40, 40)]
 
 
-@pytest.mark.parametrize(("module", "function"), [(load, "actions"), (rows, "query"), (swap, "_finish")])
+@pytest.mark.soak
+def test_old_dump_of_two_schemas_is_adapted(group, bucket, sql):
+    text = b"""SET NAMES latin1, sql_mode = ''; START TRANSACTION;
+        CREATE DATABASE shop2 DEFAULT CHARACTER SET utf8; CREATE DATABASE shop; USE shop;
+        CREATE TABLE shop2.late (id INT NOT NULL, name VARCHAR(2)) ENGINE=MyISAM;
+        INSERT INTO shop2.late VALUES (1, '\xe9'), (2, 'too long');
+        ALTER TABLE shop2.late ADD PRIMARY KEY (id);
+        CREATE TABLE keyless (late INT); INSERT INTO keyless VALUES (2), (1);
+        ALTER TABLE keyless ADD CONSTRAINT FOREIGN KEY (late) REFERENCES shop2.late (id);
+        CREATE TABLE gone (id INT PRIMARY KEY);
+        CREATE TRIGGER old BEFORE INSERT ON gone FOR EACH ROW SET NEW.id = 1; DROP TABLE gone;
+        CREATE TRIGGER shop2.named BEFORE INSERT ON shop2.late FOR EACH ROW SET NEW.name = '\xe4';
+        CREATE DEFINER = gone@localhost FUNCTION shop2.f() RETURNS INT RETURN 1;
+        CREATE VIEW v AS SELECT CONCAT(name, '\xfc'), shop2.f() FROM shop2.late JOIN keyless ON id = late ORDER BY id;
+        CREATE VIEW broken AS SELECT * FROM absent; COMMIT;"""
+
+    result = import_text(bucket, group, text, invisible_key=True)
+
+    assert sql("SELECT * FROM shop.v") == [("éü", 1), ("toü", 1)]
+    assert "REFERENCES `shop2`.`late`" in sql("SHOW CREATE TABLE shop.keyless")[0][1]
+    assert "utf8mb3" in sql("SHOW CREATE DATABASE shop2")[0][1]
+    assert sql("SELECT action_statement FROM information_schema.triggers WHERE trigger_schema LIKE 'shop%'") == [
+        ("SET NEW.name = 'ä'",)
+    ]
+    assert ["shop.broken" in item for item in result.missing] == [True]
+    assert "1 warning for the rows of shop2.late" in result.notes[0]
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("module", "function"),
+    [(load, "actions"), (rows, "query"), (Swap, "_rename"), (Swap, "_move_old_tables"), (swap, "_finish")],
+)
 def test_killed_import_can_be_repeated(group, bucket, sql, monkeypatch, module, function):
     def kill(*_arguments):
         raise Killed
 
     text = TABLE + "INSERT INTO t VALUES (1, 2); CREATE VIEW v AS SELECT n FROM t;"
+    text += "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.n = 9;"
     with monkeypatch.context() as patch, pytest.raises(Killed):
         patch.setattr(module, function, kill)
         patch.setattr(load, "_discard", kill)
         import_text(bucket, group, text, schema="shop")
     import_text(bucket, group, text, schema="shop")
-    assert sql("SELECT * FROM shop.v") == [(2,)]
+    sql("INSERT INTO shop.t VALUES (2, 0)")
+    assert sql("SELECT * FROM shop.v") == [(2,), (9,)] and sql("SHOW TABLES IN shop") == [("t",), ("v",)]
 
 
 def test_upload_is_encrypted_and_a_copy_of_it_belongs_to_the_user(bucket):

@@ -13,6 +13,7 @@ from steps.runbooks.import_sql.reading.splitting import split
 from tiphys.runs.errors import ToolError
 
 _SOURCE = re.compile(rb"\s*(?:source\s|\\\.)\s*(.+?)[\s;]*", re.IGNORECASE)
+_SOURCE_LINE = re.compile(rb"\n[ \t]*(?i:source\s|\\\.)")
 
 
 def sql_text(path: Path, advance: Callable[[int], None], parents: tuple[Path, ...] = ()) -> Iterator[bytes]:
@@ -23,9 +24,10 @@ def sql_text(path: Path, advance: Callable[[int], None], parents: tuple[Path, ..
         parents: The files that include this one.
     """
     try:
+        candidates = _may_include(decoded(_blocks(path, advance)))
         included = {
             each.line: _included(path, each.line, found[1], parents)
-            for each in split(decoded(_blocks(path, advance)), whole_file=False)
+            for each in split(decoded(_blocks(path, lambda _size: None)) if candidates else (), whole_file=False)
             if each.client_command and (found := _SOURCE.fullmatch(each.sql))
         }
     except BadFile as error:
@@ -44,6 +46,16 @@ def sql_text(path: Path, advance: Callable[[int], None], parents: tuple[Path, ..
         number += piece.endswith(b"\n")
     if command:
         yield from _inlined(command, included[number], (*parents, path))
+
+
+def _may_include(chunks: Iterator[bytes]) -> bool:
+    """Return whether a line looks like a `source` command. This is much faster than splitting the file."""
+    tail, found = b"\n", False
+    for chunk in chunks:
+        text = tail + chunk
+        found = found or bool(_SOURCE_LINE.search(text))
+        tail = text[-200:]
+    return found
 
 
 def _inlined(line: bytes, path: Path, parents: tuple[Path, ...]) -> Iterator[bytes]:

@@ -10,7 +10,7 @@ from dataclasses import replace
 from steps.backups.loading.rows import Target
 from steps.backups.swap.staging import TemporaryNames
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
-from steps.clients.mysql.tokens import ANSI_QUOTES, NO_BACKSLASH_ESCAPES, Token, replace_tokens, tokenize
+from steps.clients.mysql.tokens import Token, replace_tokens, tokenize
 from steps.core.errors import StepError
 from steps.runbooks.import_sql.reading.model import Action, Rows, Session
 
@@ -19,6 +19,7 @@ HEAD_BYTES = 600
 
 _ROW_ERRORS = {1062: "Duplicate entry", 1366: "Incorrect value", 1292: "Incorrect value", 1064: "Syntax error"}
 """Short descriptions of the errors whose messages quote row values, which must not be logged."""
+_ACCESS_DENIED = (1044, 1142, 1227, 1370)
 _NAME_ENDS = frozenset({"(", "FOR", "SCHEDULE", "VALUES", "VALUE", "SET", "SELECT"})
 
 
@@ -64,6 +65,7 @@ class StagingSession:
 
     def __init__(self, connection: Connection, staging: Mapping[str, str]) -> None:
         self.connection, self._staging = connection, staging
+        self._fold_case = bool(query(connection, "SELECT @@lower_case_table_names")[0][0])
         self._current: tuple[Session, str] | None = None
 
     def run(self, action: Action) -> int:
@@ -76,19 +78,19 @@ class StagingSession:
                 self.connection.cmd_query(action.session.sql)
                 self.connection.cmd_query(f"USE {schema}")
                 self._current = action.session, schema
-            return int(self.connection.cmd_query(redirected(action, self._staging))["warning_count"])
+            sql = redirected(action, self._staging, self._fold_case)
+            return int(self.connection.cmd_query(sql)["warning_count"])
         except mysql.connector.Error as error:
-            if not refuses_statement(error) and error.errno not in (1044, 1142, 1227, 1370):
+            if not refuses_statement(error) and error.errno not in _ACCESS_DENIED:
                 raise
             raise Rejected(action, error) from None
 
 
-def redirected(action: Action, staging: Mapping[str, str]) -> bytes:
+def redirected(action: Action, staging: Mapping[str, str], fold_case: bool = False) -> bytes:
     """Return a statement with the staging schemas in its qualified names. Rows and program bodies are not changed."""
     size = HEAD_BYTES if isinstance(action, Rows) else len(action.sql)
     head = action.sql[:size].decode(errors="surrogateescape")
-    modes = {"ANSI_QUOTES": ANSI_QUOTES, "NO_BACKSLASH_ESCAPES": NO_BACKSLASH_ESCAPES}
-    tokens = tokenize(head, sum(bit for name, bit in modes.items() if name in action.session.sql_mode))
+    tokens = tokenize(head, action.session.quoting)
     own = quoted(staging[action.name.schema])
     changes: dict[Token, str] = {}
     words = [token.word for token in tokens]
@@ -98,11 +100,10 @@ def redirected(action: Action, staging: Mapping[str, str]) -> bytes:
         if named or action.sql.upper().startswith(b"CREATE") or not words[at]:
             changes[tokens[at]] = own
     elif action.kind == "table" and not isinstance(action, Rows):
-        lowercase = {live.lower(): name for live, name in staging.items() if live.islower()} | dict(staging)
         for before, token, after in zip(words, tokens[1:], words[2:], strict=False):
-            name = lowercase.get(token.value) or lowercase.get(token.value.lower())
-            if name and after == "." and before != ".":
-                changes[token] = quoted(name)
+            folded = token.value.lower() if fold_case else token.value
+            if folded in staging and after == "." and before != ".":
+                changes[token] = quoted(staging[folded])
     else:
         start = 0 if isinstance(action, Rows) else words.index(action.kind.upper())
         for at in range(start + 1, len(tokens) - 1):
