@@ -7,6 +7,7 @@ Both sides end when all members have applied all rows. The import's time include
 from __future__ import annotations
 
 import json
+import os
 import resource
 import sys
 import tempfile
@@ -19,7 +20,7 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
 
 from backup_server import test_address, versity_bucket
 from import_help import run_client
-from mysql_group import ROOT, THREE, mysql_group
+from mysql_group import ROOT, THREE, Server, mysql_group
 
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session
@@ -61,6 +62,12 @@ def settle(target: Target, *statements: str) -> float:
     return time.monotonic()
 
 
+def cpu_seconds(servers: list[Server]) -> float:
+    """Return the CPU time of the servers, this process and its clients. Other load on the machine affects it little."""
+    fields = [Path(f"/proc/{each.process.pid}/stat").read_text().split() for each in servers if each.process]
+    return sum(int(each[13]) + int(each[14]) for each in fields) / os.sysconf("SC_CLK_TCK") + sum(os.times()[:4])
+
+
 @click.command()
 @click.option("--megabytes", default=1000)
 @click.option("--members", type=click.IntRange(1, 3), default=3)
@@ -69,17 +76,20 @@ def main(megabytes: int, members: int) -> None:
     with (
         tempfile.TemporaryDirectory() as folder,
         tempfile.TemporaryDirectory() as s3_folder,
-        mysql_group(Path(folder), THREE[:members]),
+        mysql_group(Path(folder), THREE[:members]) as servers,
         versity_bucket(Path(s3_folder), test_address(96, 40)) as bucket,
     ):
         target, file = Target(THREE[0], ROOT, others=tuple(THREE[1:members])), Path(folder) / "shop.sql"
         fill(target, megabytes)
         run_client("mysqldump", target.host, "--set-gtid-purged=OFF", f"--result-file={file}", "--databases", "shop")
         started = settle(target, "DROP DATABASE shop")
+        cpu = cpu_seconds(servers)
         with file.open("rb") as text:
             run_client("mysql", target.host, stdin=text)
         client_seconds = settle(target) - started
+        client_cpu = cpu_seconds(servers) - cpu
         started = settle(target, "DROP DATABASE shop")
+        cpu = cpu_seconds(servers)
         key = upload_file(bucket, sql_text(file, lambda _size: None), None)
         upload_seconds = time.monotonic() - started
         import_file(StoredFile(bucket, key, None), target, Request())
@@ -89,6 +99,8 @@ def main(megabytes: int, members: int) -> None:
             "mysql_seconds": client_seconds,
             "import_seconds": seconds,
             "upload_seconds": upload_seconds,
+            "mysql_cpu_seconds": client_cpu,
+            "import_cpu_seconds": cpu_seconds(servers) - cpu,
             "speedup": client_seconds / seconds,
             "peak_mib": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024,
         }
