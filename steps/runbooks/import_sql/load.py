@@ -63,7 +63,7 @@ class Request:
 
 @dataclass
 class Result:
-    """What the file contains, and what the import did with it.
+    """The survey of the file and the outcome of its import.
 
     Attributes:
         notes: Sentences about replaced objects and warnings.
