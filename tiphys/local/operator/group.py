@@ -221,9 +221,8 @@ def update_metadata(
         SqlError: The server is no longer the primary or is not responding.
     """
     with Session(admin.user, admin.password, address=address) as session:
-        # On a real cluster, a Router adds its own row, without a tag. MySQL Shell makes all other changes.
-        if follows_9_3(admin) and (current.instances != desired.instances or current.routers - desired.routers):
-            session.run(clusterset.TAG_TRANSACTIONS)
+        # MySQL Shell would tag most of these changes. That is not imitated, because a server that joins right after a
+        # tagged transaction can apply the next one twice. See docs/troubleshooting.md.
         session.run("START TRANSACTION")
         for instance in current.instances - desired.instances:
             session.rows(
