@@ -71,6 +71,7 @@ nav:
       - recover-table.md
       - restore.md
       - physical-restore.md
+      - import.md
       - point-in-time.md
       - cluster-down.md
       - disaster-recovery.md

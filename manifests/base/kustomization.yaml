@@ -39,6 +39,7 @@ resources:
   - workflows/dispatch-failure.yaml
   - workflows/failover-drill.yaml
   - workflows/game-day.yaml
+  - workflows/import-sql.yaml
   - workflows/incident-report.yaml
   - workflows/load-sample-data.yaml
   - workflows/nightly-backup.yaml

@@ -12,6 +12,7 @@ from steps.backups.swap.rename import Swap
 from steps.clients.mysql.connection import query, session
 from steps.core.errors import Refused, StepError
 from steps.runbooks.import_sql import load, rows, statements
+from steps.runbooks.import_sql.reading import programs
 from steps.runbooks.import_sql.reading.decoding import decoded
 from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
 
@@ -96,6 +97,14 @@ def test_statement_that_misses_the_staging_schema_cannot_change_live_rows(group,
     with pytest.raises(StepError, match="denied"):
         import_text(bucket, group, TABLE + "INSERT INTO shop.t VALUES (1, 1);", schema="shop", replace=True)
     assert not sql("SELECT * FROM shop.t")
+
+
+def test_statement_hidden_after_a_procedure_is_not_run(group, bucket, sql, monkeypatch):
+    import_text(bucket, group[:1], TABLE, schema="shop")
+    monkeypatch.setattr(programs, "has_second_statement", lambda _words: False)
+    with pytest.raises(StepError, match="rejected line 2"):
+        import_text(bucket, group, "DELIMITER $$\nCREATE PROCEDURE p() DO 1; DROP TABLE shop.t$$\n", schema="shop2")
+    assert sql("SHOW TABLES FROM shop") == [("t",)]
 
 
 def test_rows_keep_their_order_if_it_matters(group, bucket, sql, monkeypatch):

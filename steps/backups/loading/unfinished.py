@@ -64,6 +64,10 @@ class UnfinishedRestore:
 
     def advice(self, resource: Cluster) -> str:
         """Return the commands that finish and abandon the restore."""
+        if "file" in self.parameters:
+            words = [word for item in self.parameters.items() for word in ("-p", "=".join(item))]
+            again = ["tiphys", "submit", "import-sql", "-n", resource.namespace, "-p", f"cluster={resource.name}"]
+            return f"To finish it, run `{shlex.join([*again, *words])}`, or repeat the `tiphys import` command."
         start = ["tiphys", "submit", "restore", "-n", resource.namespace, "-p", f"cluster={resource.name}"]
         start += ["-p", f"backup={self.backup}"]
         rest = {

@@ -17,7 +17,7 @@ from typing import Any, Protocol
 from mysql.connector import DatabaseError, InterfaceError, OperationalError, cursor
 from mysql.connector import Error as MySQLError
 from mysql.connector.connection import MySQLConnection
-from mysql.connector.constants import ClientFlag
+from mysql.connector.constants import ClientFlag, ServerCmd
 from mysql.connector.errors import get_exception
 from mysql.connector.network import MySQLTCPSocket
 from mysql.connector.types import MySQLScriptPartition
@@ -151,6 +151,12 @@ class Connection(MySQLConnection):
             self._ssl_disabled or not self._client_flags & ClientFlag.SSL
         ):
             raise self._socket.rejection("would be reached without TLS")
+
+    def forbid_multiple_statements(self) -> None:
+        """Make the server reject a query that contains a second statement. The driver allows that by default."""
+        reply = self._send_cmd(ServerCmd.SET_OPTION, b"\1\0")  # MYSQL_OPTION_MULTI_STATEMENTS_OFF
+        if not reply or reply[4] == 0xFF:
+            raise InterfaceError("The server did not turn off multiple statements")
 
     def cursor(self, *arguments: Any, **options: Any) -> Any:
         """Return a cursor. Unlike the driver, do not ping the server first if the cursor is of the default type.

@@ -65,6 +65,7 @@ class StagingSession:
 
     def __init__(self, connection: Connection, staging: Mapping[str, str]) -> None:
         self.connection, self._staging = connection, staging
+        connection.forbid_multiple_statements()  # The reader does not parse the body of a stored program.
         self._fold_case = bool(query(connection, "SELECT @@lower_case_table_names")[0][0])
         self._current: tuple[Session, str] | None = None
 

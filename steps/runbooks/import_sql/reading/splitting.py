@@ -12,7 +12,7 @@ from steps.runbooks.import_sql.reading.rows import INSERT_HEAD, MAX_ROWS_BYTES, 
 from steps.runbooks.import_sql.reading.text import BLOCK_COMMENT, LINE_COMMENT, Text, quoted_pattern, resolved
 from steps.runbooks.import_sql.reading.variables import Variables
 
-MAX_STATEMENT_BYTES = 64 * MIB
+MAX_STATEMENT_BYTES = 24 * MIB
 _LOOKAHEAD = 2 * MIB
 _COMMENT = re.compile(rb"\s++|%b(?=\n)|%b" % (LINE_COMMENT, BLOCK_COMMENT), re.DOTALL)
 _COMMAND = re.compile(
