@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 import tomllib
+from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from fnmatch import fnmatchcase
@@ -51,26 +52,36 @@ class Changes:
 
     def __init__(self) -> None:
         self.lines: list[str] = []
+        self._versions: list[int] = []
         self._known: dict[str, dict[str, str]] = {}
+
+    def _add(self, obj: Mapping[str, Any], line: str) -> None:
+        """Insert a line in the order of the API server's writes, because separate watches can overtake each other."""
+        version = int(obj["metadata"]["resourceVersion"])
+        at = bisect_right(self._versions, version)
+        self._versions.insert(at, version)
+        self.lines.insert(at, line)
 
     def on_object(self, change: str, obj: Mapping[str, Any]) -> None:
         name = "cluster" if obj.get("kind") == "InnoDBCluster" else str(obj["metadata"]["name"])
         if change == "DELETED":
-            self.lines.append(f"{name} gone")
+            self._add(obj, f"{name} gone")
             del self._known[name]
             return
         if name not in self._known:
-            self.lines.append(f"{name} new")
+            self._add(obj, f"{name} new")
         before, now = self._known.get(name, {}), facts(obj)
         self._known[name] = now
-        self.lines += [f"{name} {key} {value}" for key, value in now.items() if value and value != before.get(key, "")]
+        for key, value in now.items():
+            if value and value != before.get(key, ""):
+                self._add(obj, f"{name} {key} {value}")
 
     def on_event(self, _change: str, event: Mapping[str, Any]) -> None:
         """Record Join, Rejoin and Error events. Other events are ignored, because they duplicate the object changes."""
         if event.get("reason") in ("Join", "Rejoin"):
-            self.lines.append(f"event {event['message'].split(' to cluster')[0]}")
+            self._add(event, f"event {event['message'].split(' to cluster')[0]}")
         if event.get("type") == "Error":
-            self.lines.append(f"event {event['reason']}: {event['message']}")
+            self._add(event, f"event {event['reason']}: {event['message']}")
 
     def follow(self, order: Sequence[str], since: int) -> tuple[str, list[str]]:
         """Check that the patterns in `order` match recorded lines in sequence, starting at index `since`.
