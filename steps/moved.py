@@ -74,9 +74,10 @@ class MovedModules(MetaPathFinder, Loader):
         if not is_old and name not in self._changes:
             return None
         spec = PathFinder.find_spec(name, path, target)
-        if spec is None:
+        # A spec without a loader is a folder without `__init__.py`. Git leaves one behind if it holds a `__pycache__`.
+        if spec is None or spec.loader is None:
             return ModuleSpec(name, self, is_package=name in self._packages) if is_old else None
-        if (name in self._modules or name in self._changes) and spec.loader is not None:
+        if name in self._modules or name in self._changes:
             self._extend(spec.loader)
         return spec
 

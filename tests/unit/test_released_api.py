@@ -15,6 +15,7 @@ from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.drills.faults.fault import Fault
 from steps.drills.faults.outage import QuorumLoss
 from steps.drills.faults.registry import DeletePod
+from steps.moved import MovedModules
 
 ROOT = Path(__file__).parents[2]
 RELEASES = ROOT / "tests/data/api"
@@ -212,3 +213,10 @@ def test_an_old_attribute_takes_effect_on_a_subclass_and_on_an_instance():
 def test_overriding_both_names_gives_a_visible_warning():
     with pytest.warns(RuntimeWarning, match="only has_duration is used"):
         assert not type("Both", (Fault,), {"lasts": True, "has_duration": False}).has_duration
+
+
+def test_folder_left_behind_by_git_does_not_hide_a_moved_module(tmp_path):
+    (tmp_path / "old" / "__pycache__").mkdir(parents=True)
+    (tmp_path / "moved.txt").write_text("steps.old json\n")
+    hook = MovedModules("steps", tmp_path / "moved.txt")
+    assert hook.find_spec("steps.old", [str(tmp_path)]).loader is hook
