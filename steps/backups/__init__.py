@@ -1,1 +1,1 @@
-"""What the backup and recovery runbooks share: dumps, physical copies, binlogs, the catalog and loading."""
+"""Shared code of the backup and recovery runbooks: dumps, physical copies, binlogs, the catalog and loading."""

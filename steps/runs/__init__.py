@@ -1,1 +1,1 @@
-"""What several runbooks do with runs: schedule them, roll them back, report on them and start them for incidents."""
+"""Shared code that schedules runs, rolls them back, reports on them and starts them for incidents."""

@@ -16,8 +16,8 @@ def test_lock_is_released_without_deleting_the_rows_that_the_report_verifies(mod
 
 
 @pytest.mark.parametrize("module", [failover_drill, node_drain_drill, game_day])
-def test_unanswered_approval_defaults_to_no(module: object) -> None:
-    templates = module.build().to_dict()["spec"]["templates"]  # type: ignore[attr-defined]
+def test_unanswered_approval_defaults_to_no(module):
+    templates = module.build().to_dict()["spec"]["templates"]
     form = next(each for each in templates if each["name"] == "approval-form")
     assert form["suspend"]["duration"] == drills.APPROVAL_TIMEOUT, "the workflow holds the cluster lock while it waits"
     assert [each["valueFrom"] for each in form["outputs"]["parameters"]] == [{"default": "NO", "supplied": {}}]

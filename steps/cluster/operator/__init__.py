@@ -1,1 +1,1 @@
-"""What Oracle's operator creates and does: its accounts, images, log and unfinished work."""
+"""The accounts, images, log and unfinished work of Oracle's operator."""
