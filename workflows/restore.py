@@ -27,7 +27,7 @@ objects that the backup's filters left out. `dry-run` lists what would be create
 With `create`, set `like=backup` to give the new cluster the storage, resources, settings, TLS, placement and service
 account of the cluster that was backed up, even if it no longer exists. `like=CLUSTER` copies them from a live cluster.
 
-A physical backup is restored only as a whole, with `create`. The new cluster's first server clones it.
+A physical backup is restored only as a whole, with `create`. All servers of the new cluster clone it at the same time.
 
 With `until`, `until-gtid`, `before-gtid` or `skip-gtid`, it replays the cluster's binlog archive on top of the backup.
 
@@ -79,7 +79,8 @@ def build() -> WorkflowTemplate:
         # find-backup has no condition here, because some Argo versions hang if a step reads a skipped step's output.
         with Steps(name="create-and-restore") as create:
             call(find_backup, find_container)
-            cloning = call(clone_backup, clone_container, when=CLONE, values={"backup": _found("found")})
+            for_clone = {"backup": _found("found"), "start-with": _found("servers")}
+            cloning = call(clone_backup, clone_container, when=CLONE, values=for_clone)
             for_copy = {"backup": "found", "start-with": "servers", "version": "version", "mycnf": "overrides"}
             values = {key: _found(name) for key, name in for_copy.items()}
             copying = call(create_copy, copy_container, when=COPY, values=values)

@@ -143,7 +143,7 @@ def wait_for_clone(donor, *pods):
 def test_second_clone_with_the_same_error_ends_the_restore(fast_clock, monkeypatch, numbers, failed_clones):
     donor, polls = idle_donor(), count(1)
 
-    def advance(kube, name, backup, donor, on_failure):
+    def advance(kube, name, backup, donor, on_failure, others):
         if donor.playbacks:
             on_failure(f"Error on rename of file {len(donor.playbacks)} (error {numbers[len(donor.playbacks) - 1]})")
         if (poll := next(polls)) % 3 == 1:

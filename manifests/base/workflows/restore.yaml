@@ -16,7 +16,7 @@ metadata:
       With `create`, set `like=backup` to give the new cluster the storage, resources, settings, TLS, placement and service
       account of the cluster that was backed up, even if it no longer exists. `like=CLUSTER` copies them from a live cluster.
 
-      A physical backup is restored only as a whole, with `create`. The new cluster's first server clones it.
+      A physical backup is restored only as a whole, with `create`. All servers of the new cluster clone it at the same time.
 
       With `until`, `until-gtid`, `before-gtid` or `skip-gtid`, it replays the cluster's binlog archive on top of the backup.
 
@@ -137,7 +137,7 @@ spec:
         description: 'New cluster: seconds to wait until all members are ONLINE and all Routers are ready.'
         value: "600"
       - name: clone
-        description: 'New cluster: load one server and clone the others from it, which is faster for large backups. With `auto`, servers are cloned if the backup has at least 1 GiB of rows.'
+        description: 'New cluster: load one server and clone the others from it. With `auto`, this is done for a dump with at least 1 GiB of rows, or for a long replay. Otherwise, all servers receive the backup at the same time.'
         enum:
           - auto
           - always
@@ -506,6 +506,7 @@ spec:
           - "--mycnf={{inputs.parameters.mycnf}}"
           - "--environment={{inputs.parameters.environment}}"
           - "--drills={{inputs.parameters.drills}}"
+          - "--start-with={{inputs.parameters.start-with}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -672,6 +673,7 @@ spec:
           - name: mycnf
           - name: environment
           - name: drills
+          - name: start-with
           - name: request
             value: ''
           - name: can-ask
@@ -1476,6 +1478,8 @@ spec:
                   value: '{{workflow.parameters.environment}}'
                 - name: drills
                   value: '{{workflow.parameters.drills}}'
+                - name: start-with
+                  value: '{{steps.find-backup.outputs.parameters.servers}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: create-and-restore-clone-backup-slot
@@ -2201,6 +2205,7 @@ spec:
           - name: mycnf
           - name: environment
           - name: drills
+          - name: start-with
           - name: request
       retryStrategy:
         backoff:
@@ -2232,6 +2237,8 @@ spec:
                   value: '{{inputs.parameters.environment}}'
                 - name: drills
                   value: '{{inputs.parameters.drills}}'
+                - name: start-with
+                  value: '{{inputs.parameters.start-with}}'
                 - name: request
                   value: '{{inputs.parameters.request}}'
             template: clone-backup
@@ -2251,6 +2258,7 @@ spec:
           - name: mycnf
           - name: environment
           - name: drills
+          - name: start-with
           - name: request
       retryStrategy:
         backoff:
@@ -2282,6 +2290,8 @@ spec:
                   value: '{{inputs.parameters.environment}}'
                 - name: drills
                   value: '{{inputs.parameters.drills}}'
+                - name: start-with
+                  value: '{{inputs.parameters.start-with}}'
                 - name: request
                   value: '{{inputs.parameters.request}}'
             template: create-and-restore-clone-backup-lock

@@ -9,6 +9,7 @@ from steps.backups.catalog.listing import finished_backups
 from steps.backups.dumps.metadata import RestorePlan
 from steps.backups.loading.rows import Target
 from steps.backups.loading.unlogged import purge_binary_logs
+from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
 from steps.cluster.operator.cloned_servers import ClonedServers
@@ -105,21 +106,24 @@ def grow(kube: Kube, cluster: str, primary: Target, servers: int, load_seconds: 
     Raises:
         TimedOut: The servers did not join in time. Each is allowed `load_seconds` plus `JOIN_SECONDS`.
     """
-    resource = kube.cluster(cluster)
-    instances, routers = resource.server_count, resource.router_count
-    if instances == 1 < servers:
+    if kube.cluster(cluster).server_count == 1 < servers:
         with primary.session() as connection:
             purge_binary_logs(connection)
-        patch = {"spec": {"instances": (instances := servers)}}
+        patch = {"spec": {"instances": servers}}
         gitops.announce(kube.patch_cluster(cluster, patch), patch["spec"])
         log("cluster-changed", cluster=cluster, patch=patch)
+    return wait_for_members(kube, cluster, primary.credentials, load_seconds).topology.online
 
-    cloned = ClonedServers(kube, primary.credentials)
+
+def wait_for_members(kube: Kube, cluster: str, credentials: Credentials, load_seconds: float) -> ClusterSnapshot:
+    """Wait until all servers and Routers of a restored cluster are ready. `grow` describes the time limit."""
+    resource, cloned = kube.cluster(cluster), ClonedServers(kube, credentials)
+    instances, routers = resource.server_count, resource.router_count
 
     def unmet(snapshot: ClusterSnapshot) -> str:
         cloned.replace_forgotten(snapshot)
-        return snapshot.missing(instances, routers)
+        return snapshot.missing(instances, routers) or "; ".join(snapshot.pending.reasons())
 
     deadline = polling.now() + instances * (JOIN_SECONDS + load_seconds)
     goal = f"restored cluster {cluster}: {instances} members ONLINE"
-    return wait_until(kube, cluster, primary.credentials, unmet, what=goal, deadline=deadline).topology.online
+    return wait_until(kube, cluster, credentials, unmet, what=goal, deadline=deadline)

@@ -13,6 +13,7 @@ import struct
 import threading
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network, ip_address
 from socketserver import ThreadingTCPServer
 
@@ -45,6 +46,15 @@ _HOST_NOT_ALLOWED, _INTERNAL_ERROR = 1130, 1815
 _PLUGIN_COLUMNS = ("Name", "Status", "Type", "Library", "License")
 
 
+@dataclass
+class Offer:
+    """A backup that is served to the recipients that log in with `credentials`, and their clones by ID."""
+
+    backup: PhysicalBackup
+    credentials: Credentials
+    playbacks: dict[int, Playback] = field(default_factory=dict)
+
+
 class Donor(ThreadingTCPServer):
     """A running donor. Create it with `serve`.
 
@@ -57,6 +67,7 @@ class Donor(ThreadingTCPServer):
         recipient_error: The MySQL error number with which a recipient last gave up, or 0.
         allowed: The networks from which clients may connect, or None for any address. It may be replaced at any time.
         refused: The addresses that were refused because of `allowed`.
+        offers: The donor's own offer, to which `playbacks`, `sent` and `stage` refer, and any that the caller adds.
     """
 
     daemon_threads = allow_reuse_address = True
@@ -72,6 +83,7 @@ class Donor(ThreadingTCPServer):
         self.completed = self.recipient_error = 0
         self.failure: Exception | None = None
         self.playbacks: dict[int, Playback] = {}
+        self.offers = [Offer(backup, credentials, self.playbacks)]
         self.links: set[Link] = set()
         self.lock = threading.Lock()
         self.is_closed = False
@@ -103,17 +115,19 @@ class Donor(ThreadingTCPServer):
             log("clone-client-refused", address=address, allowed=sorted(map(str, allowed)))
         return False
 
-    def start_playback(self, position: Locator) -> Playback:
+    def start_playback(self, position: Locator, offer: Offer | None = None) -> Playback:
+        offer = offer or self.offers[0]
         with self.lock:
-            if previous := self.playbacks.pop(position.clone, None):
+            if previous := offer.playbacks.pop(position.clone, None):
                 previous.cancel()
-            playback = self.playbacks[position.clone] = Playback(self.backup, position)
+            playback = offer.playbacks[position.clone] = Playback(offer.backup, position)
             return playback
 
     def disconnect(self) -> None:
         """End all clone connections, as a network failure would."""
-        for playback in self.playbacks.copy().values():
-            playback.cancel()
+        for offer in self.offers:
+            for playback in offer.playbacks.copy().values():
+                playback.cancel()
         for link in self.links.copy():
             link.interrupt()
 
@@ -160,8 +174,10 @@ class _Session(ServerSession):
         with suppress(OSError, CloneError):
             if not self.server.admits(address := self.client_address[0]):
                 return self.send(error_packet(_HOST_NOT_ALLOWED, f"Host '{address}' may not clone this backup"))
-            if not self.log_in(self.server.version, self.server.tls, self.server.credentials):
+            offers = self.server.offers
+            if not self.log_in(self.server.version, self.server.tls, *(offer.credentials for offer in offers)):
                 return self.send(error_packet(1045, "Access denied"))
+            self._offer = next(offer for offer in offers if offer.credentials is self.account)
             self.request.settimeout(IDLE_SECONDS)
             while (command := self.receive()) and command[0] != COM_QUIT and not self.server.is_closed:
                 if command[0] == protocol.COM_CLONE:
@@ -234,7 +250,7 @@ class _Session(ServerSession):
             raise CloneError(_INTERNAL_ERROR, f"Request {request} is not expected")
 
     def _find(self, position: Locator) -> Playback:
-        if playback := self.server.playbacks.get(position.clone):
+        if playback := self._offer.playbacks.get(position.clone):
             return playback
         raise ConnectionResetError("the clone belongs to an earlier donor")
 
@@ -253,7 +269,7 @@ class _Session(ServerSession):
         else:
             if isinstance(donor.failure, Temporary):
                 donor.failure = None
-            self._playback, self._task, self._stage = donor.start_playback(position), 0, position.stage
+            self._playback, self._task, self._stage = donor.start_playback(position, self._offer), 0, position.stage
             if request == Request.INIT:
                 link.send(*(item for item in donor.parameters if item[0] != Response.SETTING_V3 or version >= 0x0103))
             else:

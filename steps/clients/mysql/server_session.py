@@ -42,8 +42,11 @@ class ServerSession(BaseRequestHandler):
     def finish(self) -> None:
         self.request.close()
 
-    def log_in(self, version: str, tls: ssl.SSLContext, credentials: Credentials) -> bool:
-        """Authenticate the client over TLS, using the fast path of caching_sha2_password."""
+    def log_in(self, version: str, tls: ssl.SSLContext, credentials: Credentials, *others: Credentials) -> bool:
+        """Authenticate the client over TLS, using the fast path of caching_sha2_password.
+
+        The account whose password the client knows is stored in the attribute `account`.
+        """
         nonce = secrets.token_urlsafe(15).encode()
         high, low = divmod(_CAPABILITIES, 1 << 16)
         details = struct.pack("<xI8sxHBHHB10x12sx", 1, nonce[:8], low, 255, 2, high, len(nonce) + 1, nonce[8:])
@@ -52,12 +55,14 @@ class ServerSession(BaseRequestHandler):
             return False
         self.request = tls.wrap_socket(self.request, server_side=True)
         scramble = self.receive()[32:].partition(b"\0")[2][1:33]
-        hashed = hashlib.sha256(credentials.password.encode()).digest()
-        mask = hashlib.sha256(hashlib.sha256(hashed).digest() + nonce).digest()
-        if not hmac.compare_digest(scramble, bytes(a ^ b for a, b in zip(hashed, mask, strict=True))):
-            return False
-        self.send(_FAST_AUTH_OK, OK_PACKET)
-        return True
+        for account in (credentials, *others):
+            hashed = hashlib.sha256(account.password.encode()).digest()
+            mask = hashlib.sha256(hashlib.sha256(hashed).digest() + nonce).digest()
+            if hmac.compare_digest(scramble, bytes(a ^ b for a, b in zip(hashed, mask, strict=True))):
+                self.account = account
+                self.send(_FAST_AUTH_OK, OK_PACKET)
+                return True
+        return False
 
     def queue(self, payload: bytes | bytearray) -> None:
         self.output += (len(payload) | self.sequence % 256 << 24).to_bytes(4, "little")

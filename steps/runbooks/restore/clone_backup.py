@@ -21,12 +21,12 @@ from steps.backups.loading.settings_plan import with_variables
 from steps.backups.loading.stored_request import mark_new_cluster
 from steps.backups.physical.seeding.baseline import continuing, read_baseline
 from steps.backups.physical.seeding.choice import NewCluster, open_backup
+from steps.backups.physical.seeding.recipient import resume
 from steps.backups.physical.seeding.seed import seed
 from steps.backups.recovery import run as recovery
 from steps.backups.recovery.replay_settings import source_values
 from steps.backups.recovery.uncertain_accounts import LiveValue
 from steps.clients.kube.api import Object
-from steps.clients.mysql.connection import query
 from steps.clients.mysql.option_file import same_value, settings_of
 from steps.clients.mysql.prepared_xa import announce_prepared
 from steps.clients.s3.bucket import Bucket
@@ -69,6 +69,7 @@ from steps.runbooks.restore.create_copy import checked_copy
     default=KEEP,
     help="Whether drills may inject faults.",
 )
+@option("--start-with", type=click.IntRange(1, 9), default=1, help="Number of servers that clone the backup.")
 def clone_backup(
     namespace: str,
     cluster: str,
@@ -81,12 +82,13 @@ def clone_backup(
     mycnf: str | None,
     environment: str,
     drills: str,
+    start_with: int = 1,
 ) -> None:
-    """Create a cluster of one server that clones a physical backup from this step's pod.
+    """Create a cluster whose servers clone a physical backup from this step's pod.
 
     Nothing is created if the version, platform, settings or volume size is incompatible with the backup. A retry
     restarts the clone in the same cluster. Afterwards, the restore step replays binlogs, starts the event scheduler and
-    adds servers.
+    adds any remaining servers.
     """
     kube, run = client.connect(namespace), os.environ.get("TIPHYS_WORKFLOW", "")
     requested = ClusterRequest(servers, routers, version or "", mycnf or "", storage, environment, drills)
@@ -107,7 +109,7 @@ def clone_backup(
             mark_new_cluster(resource)
             return resource, root_secret(cluster, new_password())
 
-        seed(kube, opened, cluster, build)
+        seed(kube, opened, cluster, build, servers=start_with)
 
 
 def finish_clone(
@@ -168,10 +170,7 @@ def finish_clone(
             disabled, prepared = list_disabled(connection, state), announce_prepared(connection)
             outputs = replace(outputs, disabled_events=disabled, prepared_xa=prepared)
             replace(state, outputs=asdict(outputs), workflow=workflow, done=True).save(connection)
-    with target.session() as connection:
-        query(connection, "RESET PERSIST IF EXISTS event_scheduler")
-        if runs_events:
-            query(connection, "SET GLOBAL event_scheduler = ON")
+    resume(target, runs_events)
     return outputs
 
 

@@ -13,7 +13,7 @@ from steps.backups.catalog.manifest import PHYSICAL
 from steps.backups.catalog.missing_files import from_first_intact
 from steps.backups.dumps.metadata import RestorePlan, read_plan
 from steps.backups.like import like, read_source, report_unapplied
-from steps.backups.loading.cloning import can_start_alone, is_worth_cloning
+from steps.backups.loading.cloning import MIN_TRANSACTIONS, can_start_alone, is_worth_cloning
 from steps.backups.loading.extensions import has_extensions
 from steps.backups.loading.load import check_empty, check_tables, is_older
 from steps.backups.loading.stored_request import CHOSEN, encode, parameters_of
@@ -90,8 +90,8 @@ class FindBackupOutputs:
     "--clone",
     type=click.Choice(["auto", "always", "never"]),
     default="auto",
-    help="Load one server and clone the others from it, which is faster for large backups. With `auto`, servers are "
-    "cloned if the backup has at least 1 GiB of rows.",
+    help="Load one server and clone the others from it. With `auto`, this is done for a dump with at least 1 GiB of "
+    "rows, or for a long replay. Otherwise, all servers receive the backup at the same time.",
 )
 @option(
     "--mycnf",
@@ -184,7 +184,8 @@ def find_backup(
             backup = candidates[0].name
         if backup in physical:
             protect(backup)
-            return with_request(_physical_outputs(new, backup, recovery=bool(recovery_target) and not dry_run))
+            alone = clone == "always" or (clone == "auto" and replayed >= MIN_TRANSACTIONS)
+            return with_request(_physical_outputs(new, backup, alone, recovery=bool(recovery_target) and not dry_run))
         found = request.resolve(
             kube, bucket, cluster=cluster, backup=backup, from_cluster=from_cluster, schemas=schemas, tables=tables
         )
@@ -237,15 +238,18 @@ def find_backup(
     return with_request(outputs)
 
 
-def _physical_outputs(new: NewCluster, name: str, *, recovery: bool) -> FindBackupOutputs:
+def _physical_outputs(new: NewCluster, name: str, alone: bool, *, recovery: bool) -> FindBackupOutputs:
     """Return this step's outputs for a physical backup.
 
-    In this case clone-backup creates the cluster, and deploy-cluster only checks it.
+    In this case clone-backup creates the cluster, and deploy-cluster only checks it. With `alone`, the cluster is
+    created with one server.
     """
     kube, cluster = new.kube, new.name
-    backup, servers, lacks = open_backup(new.bucket, name), 1, []
+    backup, lacks = open_backup(new.bucket, name), []
     backup.check_listing()
     wanted, source = new.plan(backup)
+    # Each server stores a new master key during its clone, and servers that share a keyring file must take turns.
+    servers = 1 if alone or backup.recording.encrypted_tablespaces else wanted.servers
     if existing := kube.find_cluster(cluster):
         servers = existing.server_count
         if recovery and "initDB" not in existing.spec:

@@ -7,7 +7,14 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from tiphys.local.innodbcluster import clusterset
-from tiphys.local.innodbcluster.accounts import Account, Statement, follows_9_3, refuse_earlier_cluster
+from tiphys.local.innodbcluster.accounts import (
+    Account,
+    Statement,
+    create_local,
+    follows_9_3,
+    recovery_statements,
+    refuse_earlier_cluster,
+)
 from tiphys.local.innodbcluster.metadata import SCHEMA, ClusterMetadata, Instance, schema_statements
 from tiphys.local.innodbcluster.names import SERVER_PORT
 from tiphys.local.innodbcluster.sql import Session, SqlError
@@ -106,10 +113,19 @@ def join(address: str, admin: Account, recovery: Account, peers: Sequence[str], 
             if cloning:
                 return  # Do not interrupt the clone. The server restarts automatically when the clone finishes.
             session.run("STOP GROUP_REPLICATION")
+        if not _accepts(address, recovery):
+            # MySQL Shell also creates the account on the joining server, which the other members connect to.
+            create_local(session, recovery_statements(recovery))
         _prepare(session, admin, recovery, seeds(peers))
         _match_group_mode(session, peers[0], admin)
         session.rows("SET GLOBAL group_replication_clone_threshold=%s", (1 if clone else _NEVER,))
         session.run("START GROUP_REPLICATION")
+
+
+def _accepts(address: str, account: Account) -> bool:
+    with suppress(SqlError), Session(account.user, account.password, address=address):
+        return True
+    return False
 
 
 def _match_group_mode(session: Session, peer: str, admin: Account) -> None:

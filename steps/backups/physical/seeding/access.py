@@ -30,9 +30,11 @@ def configured_networks() -> Networks:
         ) from error
 
 
-def allowed_networks(pod: Object | None) -> Networks:
-    """Return the networks that may clone the backup: the recipient pod's current addresses, plus `clone-networks`."""
-    addresses = [lookup(pod, "status", "podIP"), *(each["ip"] for each in lookup(pod, "status", "podIPs") or ())]
+def allowed_networks(pod: Object | None, *others: Object) -> Networks:
+    """Return the networks that may clone the backup: the recipient pods' current addresses, plus `clone-networks`."""
+    statuses = [lookup(each, "status") or {} for each in (pod, *others)]
+    addresses = [status.get("podIP") for status in statuses]
+    addresses += [each["ip"] for status in statuses for each in status.get("podIPs") or ()]
     own = {ip_network(address) for address in addresses if address}
     if any(network.is_loopback for network in own):
         # When Tiphys runs locally, each server listens on a separate loopback address but connects from 127.0.0.1.

@@ -1,19 +1,24 @@
-"""SQL for the first server of a new cluster, before and after it clones a physical backup."""
+"""SQL for the servers of a new cluster, before and after they clone a physical backup."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
+from functools import cache
 
 from steps.backups.catalog.manifest import Manifest
 from steps.backups.loading.disabled_events import alter_event, read_events
 from steps.backups.loading.rows import Target
+from steps.backups.loading.temporary_settings import on_members
+from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.cluster.client import Kube
 from steps.cluster.cluster_set import query_metadata, read_cluster_set
 from steps.cluster.operator.accounts import ARCHIVER, create_admin_statements, drop_statement, unused_generated_accounts
 from steps.cluster.operator.channels import SHELL_CHANNELS
-from steps.cluster.operator.names import METADATA
+from steps.cluster.operator.names import CONFIGURED_CONDITION, METADATA, admin_secret
+from steps.cluster.spec.source import lookup
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 
@@ -24,6 +29,17 @@ _FAILOVER_SOURCES = (
 )
 
 
+def is_configured(pod: Object) -> bool:
+    """Return whether the operator's sidecar has finished setting up a pod's server."""
+    conditions = {each["type"]: each["status"] for each in lookup(pod, "status", "conditions") or ()}
+    return conditions.get(CONFIGURED_CONDITION) == "True"
+
+
+def operator_login(kube: Kube, cluster: str, root: Credentials) -> Credentials:
+    private = kube.secret(admin_secret(cluster))
+    return replace(root, user=private["clusterAdminUsername"], password=private["clusterAdminPassword"])
+
+
 def hold_back(connection: Connection) -> None:
     """Keep the source's scheduled events and replication channels from starting after the clone.
 
@@ -32,6 +48,23 @@ def hold_back(connection: Connection) -> None:
     if query(connection, "SELECT @@global.event_scheduler")[0][0] != "DISABLED":
         query(connection, "SET PERSIST event_scheduler = OFF")
     query(connection, "SET PERSIST_ONLY skip_replica_start = ON")
+
+
+def clone_from(connection: Connection, host: str, port: int, login: Credentials) -> None:
+    """Replace a server's data with a clone of a donor. The server restarts afterwards."""
+    query(connection, "SET GLOBAL super_read_only = OFF")
+    active = query(connection, "SELECT plugin_name FROM information_schema.plugins")
+    for plugin, library in (("clone", "mysql_clone.so"), ("group_replication", "group_replication.so")):
+        if (plugin,) not in active:
+            query(connection, f"INSTALL PLUGIN {plugin} SONAME '{library}'")
+    query(connection, "SET GLOBAL clone_valid_donor_list = %s", [f"{host}:{port}"])
+    query(connection, "CLONE INSTANCE FROM %s@%s:%s IDENTIFIED BY %s", [login.user, host, port, login.password])
+
+
+def clone_state(connection: Connection) -> str:
+    """Return the state of a server's last clone, or an empty string. It is "Completed" only after the restart."""
+    rows = query_metadata(connection, "SELECT state FROM performance_schema.clone_status")
+    return str(rows[0][0]) if rows else ""
 
 
 def watch_clone(connection: Connection, donor: str, on_failure: Callable[[str], None]) -> bool:
@@ -51,7 +84,7 @@ def watch_clone(connection: Connection, donor: str, on_failure: Callable[[str], 
     for state, source, session_id, number, message in query(connection, status):
         if state == "In Progress" and donor and source != donor:
             # Kill the earlier attempt's clone, which would otherwise retry its donor's address for five minutes.
-            log("clone-restarted", old_donor=source, donor=donor)
+            _log_restart(source, donor)
             with suppress(mysql.connector.Error):  # KILL fails if the clone has ended since it was listed.
                 query(connection, f"KILL QUERY {session_id:d}")
         if state == "Failed" and source == donor and number in _INCOMPATIBLE:
@@ -63,6 +96,12 @@ def watch_clone(connection: Connection, donor: str, on_failure: Callable[[str], 
             on_failure(f"{message} (error {number})")
         return bool(state == "Completed")
     return False
+
+
+@cache
+def _log_restart(old_donor: str, donor: str) -> None:
+    """Log only once that a clone is killed, because it takes several seconds to end."""
+    log("clone-restarted", old_donor=old_donor, donor=donor)
 
 
 def remove_channels(connection: Connection) -> None:
@@ -124,7 +163,6 @@ def admit_operator(connection: Connection, operator: Credentials) -> None:
     query(connection, "ALTER USER %s@'%' IDENTIFIED BY %s", [operator.user, operator.password])
     if was_read_only:
         query(connection, "SET GLOBAL super_read_only = ON")
-    log("operator-admitted", user=operator.user)
 
 
 def remove_source_state(target: Target, manifest: Manifest) -> None:
@@ -139,7 +177,7 @@ def remove_source_state(target: Target, manifest: Manifest) -> None:
             query(connection, "SELECT asynchronous_connection_failover_delete_managed(%s, %s)", source)
         # MySQL Shell persists skip_replica_start in a ClusterSet. In other clusters, only `hold_back` has set it.
         if read_cluster_set(connection).role == "none":
-            query(connection, "RESET PERSIST IF EXISTS skip_replica_start")
+            on_members(target, lambda member: query(member, "RESET PERSIST IF EXISTS skip_replica_start"))
         archivers = query(connection, "SELECT CAST(user AS CHAR), host FROM mysql.user WHERE user = %s", [ARCHIVER])
         if accounts := [*unused_generated_accounts(connection), *archivers]:
             query(connection, drop_statement(accounts))
@@ -148,6 +186,20 @@ def remove_source_state(target: Target, manifest: Manifest) -> None:
             # The backup may come from a secondary, so read from its manifest which scheduled events were enabled.
             if event[2].endswith("SIDE_DISABLED") or (event[2] == "ENABLED" and event[:2] not in enabled):
                 alter_event(target, event, "ENABLE" if event[:2] in enabled else "DISABLE")
+
+
+def resume(target: Target, runs_events: bool) -> None:
+    """Revert the settings that were changed on the members for their clone and the replay after it."""
+    with target.session() as connection:
+        ((is_strict,),) = query(connection, "SELECT @@global.innodb_strict_mode")
+
+    def revert(connection: Connection) -> None:
+        query(connection, "SET GLOBAL innodb_strict_mode = %s", [is_strict])
+        query(connection, "RESET PERSIST IF EXISTS event_scheduler")
+        if runs_events:
+            query(connection, "SET GLOBAL event_scheduler = ON")
+
+    on_members(target, revert)
 
 
 def set_root_password(target: Target, password: str) -> None:

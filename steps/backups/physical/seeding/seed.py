@@ -12,7 +12,6 @@ import base64
 import errno
 import os
 import socket
-import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
@@ -20,12 +19,14 @@ from functools import partial
 from ipaddress import ip_address
 
 from steps.backups.binlogs.replay.channel import executed
+from steps.backups.loading.cloning import wait_for_members
 from steps.backups.loading.grants import allow_partial_revokes
 from steps.backups.loading.rows import Target
 from steps.backups.loading.time_zone import apply_time_zone, defer_time_zone, deferred_time_zone
 from steps.backups.physical.donor import PORT, Donor, serve
 from steps.backups.physical.seeding import access, recipient
 from steps.backups.physical.seeding.baseline import cloned_gtids, save_baseline
+from steps.backups.physical.seeding.members import OtherServers, share_accounts
 from steps.backups.physical.seeding.requirements import (
     ARCHITECTURE_LABEL,
     architecture,
@@ -33,7 +34,8 @@ from steps.backups.physical.seeding.requirements import (
     refusal,
     spec_problems,
 )
-from steps.backups.physical.stored import PARAMETERS, PhysicalBackup
+from steps.backups.physical.seeding.streams import HeldBackup
+from steps.backups.physical.stored import PhysicalBackup
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import backoff_reason, name_of, why_not_ready
@@ -41,13 +43,11 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, sess
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.accounts import revoke_foreign_access
-from steps.cluster.operator.names import CONFIGURED_CONDITION, admin_secret
 from steps.cluster.operator.old_volumes import MOST_SERVERS, leftover_claims
 from steps.cluster.policy.settings import SETTINGS
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import new_password, pod_name
 from steps.cluster.spec.quota import fit_quota
-from steps.cluster.spec.source import lookup
 from steps.cluster.topology import server_addresses
 from steps.cluster.waiting import crash_loop, is_rejected
 from steps.core.errors import Refused, StepError, Temporary, TimedOut
@@ -72,23 +72,7 @@ class NotStarted(StepError):
 
 
 class _CrashLoop(StepError):
-    """The first server of the new cluster keeps exiting."""
-
-
-class HeldBackup(PhysicalBackup):
-    """A physical backup whose data is held back until the event `released` is set.
-
-    In the meantime, the donor sends keep-alives to the cloning server.
-    """
-
-    def __init__(self, backup: PhysicalBackup) -> None:
-        vars(self).update(vars(backup))
-        self.released = threading.Event()
-
-    def frames(self, name: str, skip: Callable[[int], bool] = lambda chunk: False) -> Iterator[bytes]:
-        if name != PARAMETERS:
-            self.released.wait()
-        yield from super().frames(name, skip)
+    """A server of the new cluster keeps exiting."""
 
 
 def seeded_from(cluster: Cluster | None) -> str:
@@ -115,14 +99,16 @@ def seed(
     name: str,
     build: Callable[[], tuple[Object, Object]],
     seconds: float = STALL_SECONDS,
+    servers: int = 1,
 ) -> None:
-    """Create a single-server cluster from a backup, or continue an interrupted attempt.
+    """Create a cluster from a backup, or continue an interrupted attempt.
 
-    The new server's event scheduler is left off.
+    The new servers' event scheduler is left off.
 
     Args:
         build: Returns the InnoDBCluster and its root Secret. It is called only if the cluster does not exist.
         seconds: Maximum time for which the restore may make no progress.
+        servers: Number of servers with which the cluster is created. They clone the backup at the same time.
 
     Raises:
         Refused: The cluster could not use the backup, or exists and was not created from it. Nothing was changed.
@@ -131,6 +117,7 @@ def seed(
     manifest, cluster, secret = backup.manifest, kube.find_cluster(name), None
     if cluster is None:
         resource, secret = build()
+        resource["spec"]["instances"] = servers
         cluster = Cluster(resource)
         if reasons := obstacles(kube, backup, cluster):
             raise refusal(manifest.name, reasons)
@@ -138,17 +125,26 @@ def seed(
         raise refusal(manifest.name, [f"InnoDBCluster {name} exists, and is not an unfinished restore of it"])
     elif "initDB" not in cluster.spec:
         return log("cluster-unchanged", cluster=name)
-    held, login = HeldBackup(backup), Credentials("root", new_password())
+    held, login, started = HeldBackup(backup), Credentials("root", new_password()), now()
+    others = OtherServers(kube, held) if cluster.server_count > 1 else None
     with ExitStack() as stack:
         stack.callback(held.released.set)
-        donor = stack.enter_context(_donor(held, login))
+        donor = stack.enter_context(_donor(others.for_first if others else held, login))
+        if others:
+            stack.callback(others.close)
+            donor.offers.append(others.offer)
         clone = {"donorUrl": f"root@{donor.host}:{donor.port}", "secretKeyRef": {"name": f"{name}-clone-donor"}}
         if secret:
             cluster = _create(kube, backup, cluster, secret, clone)
         stack.enter_context(_donor_secret(kube, cluster, login))
         kube.patch_cluster(name, {"spec": {"initDB": {"clone": clone}}})
         log("clone-offered", backup=manifest.name, donor=f"{donor.host}:{donor.port}", bytes=donor.total)
-        target = _wait_for_group(kube, name, held, donor, seconds)
+        target = _wait_for_group(kube, name, held, donor, seconds, others)
+    if others:
+        # The source's accounts can be dropped only while no server is joining.
+        topology = wait_for_members(kube, name, target.credentials, now() - started).topology
+        addresses = [member.address for member in sorted(topology.members, key=lambda each: each.role != "PRIMARY")]
+        target = replace(target, host=addresses[0], others=tuple(addresses[1:]))
     _take_over(kube, cluster, backup, target)
     kube.patch_cluster(name, {"spec": {"initDB": None}})
 
@@ -207,12 +203,12 @@ def _create(kube: Kube, backup: PhysicalBackup, resource: Cluster, secret: Objec
     if len(node_architectures(kube)) > 1:
         needed = architecture(backup.recording.settings["version_compile_machine"])
         spec.setdefault("podSpec", {}).setdefault("nodeSelector", {})[ARCHITECTURE_LABEL] = needed
-    spec.update(instances=1, initDB={"clone": clone})
+    spec["initDB"] = {"clone": clone}
     resource["metadata"].setdefault("annotations", {})[BACKUP_ANNOTATION] = backup.manifest.name
     defer_time_zone(resource)
     fit_quota(kube, resource)
     created = Cluster(kube.create(CLUSTERS, resource))
-    log("cluster-created", cluster=resource.name, servers=1, backup=backup.manifest.name)
+    log("cluster-created", cluster=resource.name, servers=created.server_count, backup=backup.manifest.name)
     return created
 
 
@@ -236,7 +232,9 @@ def _donor_secret(kube: Kube, cluster: Cluster, login: Credentials) -> Iterator[
             kube.delete("secrets", name)
 
 
-def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, seconds: float) -> Target:
+def _wait_for_group(
+    kube: Kube, name: str, backup: HeldBackup, donor: Donor, seconds: float, others: OtherServers | None = None
+) -> Target:
     """Wait until the first server has cloned the backup and become the primary, and return that server.
 
     While waiting, run the SQL that the server needs in each phase of the clone.
@@ -244,12 +242,13 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
     bar, logged = Progress(f"clone {backup.manifest.name}", donor.total, "bytes"), ""
     errors: dict[int, str] = {}  # The error of each failed clone, by the number of clones that had started.
     failure: type[StepError] = NotStarted
+    sent_to_others = 0
     for _ in (attempts := poll(seconds, interval=0.5)):
         # Ignore a temporary S3 failure, because the cloning server reconnects to the donor and resumes by itself.
         if not isinstance(donor.failure, Temporary):
             donor.check()
         try:
-            state = _advance(kube, name, backup, donor, partial(errors.__setitem__, len(donor.playbacks)))
+            state = _advance(kube, name, backup, donor, partial(errors.__setitem__, len(donor.playbacks)), others)
         except Temporary as error:
             state = str(error)
         except _CrashLoop as error:
@@ -265,6 +264,8 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
             attempts.deadline = now() + seconds
             bar.advance(change)
             failure = TimedOut
+        if others and others.sent != sent_to_others:
+            attempts.deadline, sent_to_others = now() + seconds, others.sent
         if state != logged:
             log("condition-unmet", goal=f"{name} has cloned the backup", missing=(logged := state))
         if (restarts := len(donor.playbacks) - 1) > MAX_RESTARTS:
@@ -302,20 +303,26 @@ def _advice(name: str, donor: Donor) -> str:
 
 
 def _advance(
-    kube: Kube, name: str, backup: HeldBackup, donor: Donor, on_failure: Callable[[str], None]
+    kube: Kube,
+    name: str,
+    backup: HeldBackup,
+    donor: Donor,
+    on_failure: Callable[[str], None],
+    others: OtherServers | None,
 ) -> Target | str:
     """Check the clone's progress on the new cluster's first server, and run the SQL that the current phase requires.
 
     Return the server once it is the primary. Until then, return a description of what the restore is waiting for.
     """
     cluster, pods = kube.cluster(name), kube.servers(name)
-    donor.allowed = access.allowed_networks(next((pod for pod in pods if name_of(pod) == pod_name(name, 0)), None))
+    first = next((pod for pod in pods if name_of(pod) == pod_name(name, 0)), None)
+    donor.allowed = access.allowed_networks(first, *(pods if others else ()))
     if is_rejected(cluster) and not pods:
         raise NotStarted(f"The operator rejected {name}. For the reason, run: kubectl describe innodbcluster {name}")
     if crash := crash_loop(pods):
         raise _CrashLoop(crash)
-    if not (address := server_addresses(pods).get(pod_name(name, 0))):
-        reason = pods and (backoff_reason(pods[0]) or why_not_ready(pods[0]))
+    if first is None or not (address := server_addresses(pods).get(pod_name(name, 0))):
+        reason = first and (backoff_reason(first) or why_not_ready(first))
         return f"{pod_name(name, 0)}: {reason or 'has not started'}"
     current, values = root_credentials(kube, cluster), kube.secret(cluster.root_secret)
     passwords = filter(None, [current.password, values.get(NEXT_PASSWORD), backup.root_account().password])
@@ -327,19 +334,18 @@ def _advance(
             recipient.hold_back(connection)
             backup.released.set()
         recipient.undo_replica_role(connection)
+        waiting = others.advance(cluster, pods, donor, root) if others else ""
         if cluster.is_initialized:
-            return (
-                "the group has no primary" if query(connection, "SELECT @@read_only")[0][0] else Target(address, root)
-            )
+            has_primary = others or not query(connection, "SELECT @@read_only")[0][0]
+            return waiting or (Target(address, root) if has_primary else "the group has no primary")
         if not recipient.watch_clone(connection, f"{donor.host}:{donor.port}", on_failure):
-            return "the clone has not finished"
+            return waiting or "the clone has not finished"
         recipient.remove_channels(connection)
-        conditions = {each["type"]: each["status"] for each in lookup(pods[0], "status", "conditions") or ()}
-        if conditions.get(CONFIGURED_CONDITION) == "True":
-            private = kube.secret(admin_secret(name))
-            operator = replace(root, user=private["clusterAdminUsername"], password=private["clusterAdminPassword"])
+        if recipient.is_configured(first):
+            operator = recipient.operator_login(kube, name, root)
             if not recipient.accepts(address, operator):
                 recipient.admit_operator(connection, operator)
+                log("operator-admitted", user=operator.user)
     return "the operator has not created the group yet"
 
 
@@ -351,6 +357,8 @@ def _take_over(kube: Kube, cluster: Cluster, backup: PhysicalBackup, target: Tar
         save_baseline(connection, manifest, gtids, target.credentials.user)
     recipient.remove_source_state(target, manifest)
     revoke_foreign_access(kube, cluster.name, target.host, target.credentials, manifest.settings.operator_accounts)
+    if target.others:
+        share_accounts(kube, cluster.name, target)
     if manifest.settings.variables.get("partial_revokes") == "ON":
         allow_partial_revokes(target)
     if zone := deferred_time_zone(cluster):
