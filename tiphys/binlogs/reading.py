@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import sys
 from collections.abc import Callable, Iterator
@@ -20,7 +19,7 @@ from steps.backups.binlogs.archive.incomplete import lenient_archives_of
 from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.archive.piece_file import open_file, open_piece
 from steps.backups.binlogs.archive.prefetch import fetch_pieces
-from steps.backups.encryption import SECRET, VARIABLES, Keyring
+from steps.backups.encryption import Keyring
 from steps.clients.mysql.gtid import Gtid
 from steps.clients.mysql.tokens import Name
 from steps.clients.s3.bucket import Bucket
@@ -33,8 +32,8 @@ from tiphys.binlogs.summary import Summary, summarize
 from tiphys.binlogs.table_layout import Layout
 from tiphys.binlogs.window import Window
 from tiphys.runs.api import Cluster
-from tiphys.runs.errors import Forbidden, NotFound, ToolError
-from tiphys.runs.secret_names import secret_name
+from tiphys.runs.errors import ToolError
+from tiphys.runs.keyring import read_keyring
 
 HOW_TO_ARCHIVE = 'To archive a cluster\'s binlogs, add the label tiphys.dev/binlogs: "on".'
 
@@ -251,17 +250,7 @@ class ArchiveReader:
 
     @cached_property
     def _keyring(self) -> Keyring | None:
-        if keyring := Keyring.read(os.environ):
-            return keyring
-        name = secret_name(self._api, SECRET)
-        try:
-            secret = self._api.secret(name)
-        except (NotFound, Forbidden) as error:
-            raise ToolError(
-                f"the archive is encrypted, and the Secret {name} cannot be read ({error.message}). Set the "
-                "environment variable TIPHYS_BACKUP_KEY to the key."
-            ) from error
-        return Keyring.read({variable: secret.get(key, "") for variable, key in VARIABLES.items()})
+        return read_keyring(self._api, "the archive is encrypted")
 
 
 def has_ddl(summary: Summary) -> bool:

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -14,10 +12,7 @@ from tiphys.commands.backups import endpoint_option
 from tiphys.commands.runs import checked_values, cluster_options, wait
 from tiphys.runs.api import Cluster
 from tiphys.runs.arguments import workflow
-from tiphys.runs.errors import Forbidden, NotFound, ToolError
-
-if TYPE_CHECKING:
-    from steps.backups.encryption import Keyring
+from tiphys.runs.errors import ToolError
 
 TEMPLATE = "import-sql"
 
@@ -48,6 +43,7 @@ def import_command(
     """Load the SQL file FILE into a cluster. It may be compressed with gzip, zstd or zip."""
     from steps.core.parameters import as_text
     from steps.runbooks.import_sql.stored_file import upload_file
+    from tiphys.runs.keyring import read_keyring
     from tiphys.runs.s3 import bucket_of
     from tiphys.runs.sql_file import sql_text
 
@@ -58,7 +54,7 @@ def import_command(
     pairs = [f"{key}={as_text(value)}" for key, value in values.items() if value]
     parameters = checked_values(cluster, TEMPLATE, [*pairs, "file=imports/upload"])
     labels = {"tiphys.dev/trigger": "submit", **instance_labels(cluster.template(TEMPLATE))}
-    keyring = _keyring(cluster)
+    keyring = read_keyring(cluster, "the upload must be encrypted", optional=True)
     with bucket_of(cluster, endpoint) as bucket:
         with click.progressbar(length=2 * file.stat().st_size, label="Checking and uploading", file=sys.stderr) as bar:
             key = upload_file(bucket, sql_text(file, bar.update), keyring)
@@ -74,26 +70,3 @@ def import_command(
         where = {option: context.params[option] for option in ("kubeconfig", "namespace")}
         context.invoke(wait, name=run, **where)
     click.echo(f"{run} started; follow it with `tiphys wait {run}`")
-
-
-def _keyring(cluster: Cluster) -> Keyring | None:
-    """Return the keys that encrypt backups, or None if the installation has none."""
-    from steps.backups.encryption import SECRET, VARIABLES, Keyring
-    from steps.core.errors import BadParameters
-    from tiphys.runs.secret_names import secret_name
-
-    name = secret_name(cluster, SECRET)
-    try:
-        if keyring := Keyring.read(os.environ):
-            return keyring
-        secret = cluster.secret(name)
-        return Keyring.read({variable: secret.get(key, "") for variable, key in VARIABLES.items()})
-    except NotFound:
-        return None
-    except Forbidden as error:
-        raise ToolError(
-            f"the Secret {name} cannot be read ({error.message}), so the upload cannot be encrypted. Set the "
-            "environment variable TIPHYS_BACKUP_KEY to the key."
-        ) from error
-    except BadParameters as error:
-        raise ToolError(str(error)) from error
