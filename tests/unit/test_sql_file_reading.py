@@ -312,3 +312,55 @@ def test_values_of_generated_columns_are_replaced():
         b"INSERT INTO t VALUES\n(1,DEFAULT,''),(2,DEFAULT,'b')",
         b"INSERT INTO t (`G`, id) VALUES (DEFAULT,3)",
     ]
+
+
+def test_body_of_a_program_keeps_its_hints_and_minus_signs():
+    body = b"SELECT /*+ NO_ICP(t) */ 1--1"
+    _, (procedure, table) = read(b"CREATE PROCEDURE p() %b; CREATE TABLE t (a int KEY CHECK (a--/**/1));" % body)
+    assert procedure.sql.endswith(body) and b"--" not in table.sql
+
+
+def test_names_in_double_quotes_are_accepted_for_a_trigger_or_event():
+    _, (_, trigger, event) = read(
+        TABLE + b'CREATE TRIGGER "g" BEFORE INSERT ON "t" FOR EACH ROW SET @a = "x";'
+        b'CREATE EVENT "e" ON SCHEDULE AT "2037-01-01" DISABLE DO DO 1;'
+    )
+    assert trigger.sql == b'CREATE TRIGGER `g` BEFORE INSERT ON `t` FOR EACH ROW SET @a = "x"'
+    assert event.sql.startswith(b'CREATE EVENT `e` ON SCHEDULE AT "2037-01-01"')
+
+
+@pytest.mark.parametrize(
+    ("header", "expected"),
+    [
+        (b"", ("NO_AUTO_VALUE_ON_ZERO", "+00:00")),
+        (b"SET @OLD_SQL_MODE=@@SQL_MODE, SQL_MODE='NO_AUTO_VALUE_ON_ZERO';", ("NO_AUTO_VALUE_ON_ZERO", "")),
+        (b"SET sql_mode = 'ANSI';", ("ANSI", "")),
+    ],
+)
+def test_compact_dump_gets_the_settings_of_the_omitted_header(header, expected):
+    result, (table,) = read(header + b"/*!40101 SET @saved_cs_client = @@character_set_client */;" + TABLE)
+    assert (table.session.sql_mode, table.session.time_zone) == expected
+    assert bool(result.adaptations) == (not header)
+
+
+def test_constraint_name_that_another_table_uses_is_removed():
+    create = b"CREATE TABLE %b (id int PRIMARY KEY, CONSTRAINT `CONSTRAINT_1` CHECK (id > 0));"
+    _, found = read(b"".join(create % name for name in (b"t", b"u", b"other.u")))
+    assert [b"CONSTRAINT_1" in action.sql for action in found] == [True, False, True]
+
+
+def test_defaults_that_only_mariadb_accepts_become_expressions():
+    columns = "id int PRIMARY KEY, a date DEFAULT %s, b int DEFAULT %s, c datetime DEFAULT current_timestamp()"
+    _, (table,) = read(f"CREATE TABLE t ({columns % ('current_timestamp()', '`id`')});".encode())
+    assert words(table) == f"CREATE TABLE t ({columns % ('(current_timestamp())', '(`id`)')})"
+
+
+@pytest.mark.parametrize("line", [b"-- comment", b"DELIMITER ;"])
+def test_carriage_return_does_not_hide_the_rest_of_the_file(line):
+    with pytest.raises(Refused, match="line 2: a line ends with CR"):
+        read(TABLE + line + b"\rINSERT INTO t VALUES (1,2);\r")
+
+
+def test_rows_after_a_trigger_are_refused_with_advice():
+    with pytest.raises(Refused, match=r"line 3: .* Load the file into a server and dump that"):
+        read(TABLE + b"CREATE TRIGGER g AFTER INSERT ON t FOR EACH ROW DO 1;\nINSERT INTO t VALUES (1,2);")

@@ -81,6 +81,7 @@ class Interpreter:
         self.variables = Variables(survey)
         self.existing: set[tuple[str, Name]] = set()
         self.tables: dict[Name, _Table] = {}
+        self.constraints: dict[tuple[str, ...], Name] = {}
         self._use(self.options.default_schema.lower() if self.options.fold_case else self.options.default_schema)
 
     def read(self, statement: RawStatement) -> list[Action]:
@@ -144,7 +145,10 @@ class Interpreter:
             return self._skip("system schemas")
         table = self._table(name)
         if table.triggers:
-            raise BadFile(f"the rows would fire a trigger on {name}. Move CREATE TRIGGER after the rows")
+            raise BadFile(
+                f"the rows would fire a trigger on {name}. Load the file into a server and dump that. "
+                "If the rows do not need the trigger, you can instead move CREATE TRIGGER after them"
+            )
         table.has_rows = True
         self.survey.row_bytes += len(sql)
         ranges = [(head.end(), len(sql))] if checked else batches(sql, head.end(), session.quoting)
@@ -182,6 +186,8 @@ class Interpreter:
         kind = _kind(text)
         if optional := bool(cursor.accept("IF") and cursor.accept("NOT") and cursor.accept("EXISTS")):
             text.replace(cursor.peek(-3), cursor.peek(-1))
+        if kind in ("trigger", "event"):
+            programs.adapt_quotes(text)
         name = _name(text.cursor, kind)
         if _is_system(name):
             return self._skip("system schemas")
@@ -218,6 +224,7 @@ class Interpreter:
         if clauses := self.first_pass.late_clauses.get(number):
             text = tables.with_clauses(text, clauses)
         tables.adapt_create(text, self.survey)
+        tables.adapt_constraint_names(text, name, self.constraints, self.survey)
         definition = tables.definition(text)
         table.has_key = bool(definition.key)
         table.generated = {column.name for column in definition.columns if column.generated}
@@ -312,7 +319,7 @@ class Interpreter:
 
     def _table(self, name: Name) -> _Table:
         if name not in self.tables:
-            raise BadFile(f"the file changes the table {name}, which it did not create. Dump it with its definition")
+            raise BadFile(f"the file changes the table {name}, which it did not create. Add its CREATE TABLE first")
         return self.tables[name]
 
     def _action(self, action: type[Action], kind: str, name: Name, text: Text) -> Action:

@@ -36,6 +36,17 @@ def adapt_definer(text: Text, options: Options) -> str:
     return ""
 
 
+def adapt_quotes(text: Text) -> None:
+    """Put the names of a trigger and its table, or of an event, in backticks. The cursor is before the first name.
+
+    `mysqldump --compatible=ansi` writes them in double quotes even if the object's SQL mode lacks ANSI_QUOTES.
+    """
+    cursor = text.cursor.rest()
+    while cursor and cursor.peek().word not in ("FOR", "SCHEDULE"):
+        if text.sql[(token := cursor.take()).start] == '"':
+            text.replace(token, token, quoted(token.value))
+
+
 def adapt_function(text: Text, survey: Survey) -> None:
     """Declare READS SQL DATA if a server with a binary log would reject the function. MySQL does not enforce it."""
     cursor = text.cursor.rest()

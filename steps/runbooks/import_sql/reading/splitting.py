@@ -89,6 +89,7 @@ class _Splitter:
             if self.at == len(self.buffer):
                 break
             if comment := _COMMENT.match(self.buffer, self.at):
+                self._check_line_end(comment[0] if comment[0].startswith((b"#", b"--")) else b"")
                 self._track(self._take(comment.end()))
             elif (statement := self._literal_insert() or self._command() or self._statement()).sql:
                 yield statement
@@ -127,6 +128,7 @@ class _Splitter:
     def _command(self) -> RawStatement | None:
         if not (found := _COMMAND.match(self.buffer, self.at)):
             return None
+        self._check_line_end(found[0])
         text = self._take(found.end()).rstrip()
         self.delimiter = found["delimiter"] or self.delimiter
         return RawStatement(self.line, b"" if found["delimiter"] else text, not found["use"])
@@ -164,6 +166,11 @@ class _Splitter:
             )
         self._read()
         return RawStatement(self.line, b"")
+
+    def _check_line_end(self, line: bytes) -> None:
+        """Refuse a comment or command that would hide the statements after a carriage return."""
+        if b"\r" in line.rstrip():
+            raise BadFile("a line ends with CR instead of LF or CRLF. Convert the file's line ends", self.line)
 
     def _track(self, text: bytes) -> None:
         for header, trailer, name in () if text.isspace() else _TRAILERS:

@@ -7,7 +7,7 @@ from itertools import pairwise
 
 from steps.backups.binlogs.statements.definition import Definition, create_definition
 from steps.backups.binlogs.statements.statement import parse
-from steps.clients.mysql.tokens import Cursor
+from steps.clients.mysql.tokens import ANSI_QUOTES, Cursor, Name
 from steps.runbooks.import_sql.reading.model import BadFile, Survey
 from steps.runbooks.import_sql.reading.text import Text
 
@@ -60,6 +60,20 @@ def adapt_create(text: Text, survey: Survey) -> None:
     _adapt_options(text, body, survey)
 
 
+def adapt_constraint_names(text: Text, table: Name, owners: dict[tuple[str, ...], Name], survey: Survey) -> None:
+    """Let the server name a constraint whose name another table of the schema uses, as MariaDB allows.
+
+    Args:
+        owners: The table of each constraint so far. It is updated.
+    """
+    for item in text.cursor.rest().group().split():
+        if item.accept("CONSTRAINT") and (kind := item.peek(1).word) in ("CHECK", "FOREIGN"):
+            name = item.peek()
+            if owners.setdefault((table.schema, kind, name.value.lower()), table) != table:
+                text.replace(name, name)
+                survey.adapt(f"repeated constraint name {name.value} replaced by a generated name")
+
+
 def adapt_alter(text: Text, survey: Survey) -> None:
     """Adapt an ALTER TABLE statement whose cursor is after the name."""
     for word, following in pairwise([*text.words, ""]):
@@ -76,11 +90,13 @@ def _adapt_column(text: Text, column: Cursor, survey: Survey) -> None:
     kind = column.take().word
     if kind in _MARIADB_TYPES:
         raise BadFile(f"MySQL does not have the type {kind}. Change the column to a string type")
-    if not column.skip_to("DEFAULT") or column.peek().word in ("(", "NULL", *_CURRENT_TIME):
+    current_time = _CURRENT_TIME if kind in ("TIMESTAMP", "DATETIME") else ()
+    if not column.skip_to("DEFAULT") or column.peek().word in ("(", "NULL", *current_time):
         return
     first = column.take()
     is_call = bool(first.word) and column.peek().word == "("
-    if is_call or kind.endswith(("TEXT", "BLOB", "JSON")):
+    is_column = text.sql.startswith(("`", '"') if text.session.quoting & ANSI_QUOTES else "`", first.start)
+    if is_call or is_column or kind.endswith(("TEXT", "BLOB", "JSON")):
         if is_call or first.word == "-" or (first.word and column.peek().start == first.end and not column.peek().word):
             column.skip()
         text.insert(first.start, "(")

@@ -42,7 +42,7 @@ def resolved(sql: bytes, quoting: int, server_version: int, keep_comments: bool 
     while found := pattern.match(sql, position):
         piece, position = found[0], found.end()
         if found["comment"]:
-            piece = piece if keep_comments and re.match(rb"--\s|#|/\*(?![!+]|M!)", piece) else b" "
+            piece = piece if keep_comments and re.match(rb"--\s|#|/\*(?!!|M!)", piece) else b" "
         elif found["open"] and int(found["version"] or 0) > server_version:
             piece, position = b" ", sql.find(b"*/", position) + 2
             if position < found.end():
@@ -51,7 +51,7 @@ def resolved(sql: bytes, quoting: int, server_version: int, keep_comments: bool 
             piece, inside = b" ", bool(found["open"])
         elif piece == b"*/":
             piece, position = b"* ", position - 1  # The slash can begin a comment.
-        elif piece == b"-":
+        elif piece == b"-" and sql[position + 1 : position + 2] in b"/*#-":
             piece = b"- "  # Two minus signs must not become a comment.
         elif piece in (b"'", b'"', b"`"):
             raise BadFile("a quoted string is not closed. Correct the statement")

@@ -47,6 +47,8 @@ class Variables:
             name = _variable(part, scope)
             part.skip_to("=")
             value = self._value(part, name)
+            if name == "@saved_cs_client" and not self._saved.keys() & {name, "@old_sql_mode"}:
+                self._assume_dump_header()
             if name.startswith("@"):
                 self._saved[name] = value
             elif name in _TRACKED:
@@ -56,6 +58,12 @@ class Variables:
             elif name not in _IRRELEVANT:
                 self.survey.skip(f"SET {name}")
         return None
+
+    def _assume_dump_header(self) -> None:
+        """Apply the settings that `mysqldump --compact` omits. Without them, an AUTO_INCREMENT value of 0 is lost."""
+        if (self.session.sql_mode, self.session.time_zone) == (DEFAULT_SQL_MODE, ""):
+            self.session = replace(self.session, sql_mode="NO_AUTO_VALUE_ON_ZERO", time_zone="+00:00")
+            self.survey.adapt("dump without a header read with mysqldump's SQL mode and the time zone UTC")
 
     def _value(self, part: Cursor, name: str) -> str | None:
         """Return the value of an expression, or None if it is not known."""
