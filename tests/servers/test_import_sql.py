@@ -1,20 +1,29 @@
 """Tests of `import-sql` with a real group and a real bucket."""
 
 import os
+import shlex
+from types import SimpleNamespace
 
+import mysql.connector
 import pytest
 from import_help import DUMP_OPTIONS, SHOP, contents, import_text, run_client
-from mysql_group import ROOT
+from mysql_group import ROOT, mysql_group
+from platform_help import own_subnet
+from waiting import eventually
 
 from steps.backups.encryption import Key, Keyring
+from steps.backups.loading.rows import Target
+from steps.backups.loading.unfinished import read_unfinished
 from steps.backups.swap import replace as swap
 from steps.backups.swap.rename import Swap
 from steps.clients.mysql.connection import query, session
-from steps.core.errors import Refused, StepError
+from steps.cluster.resource import Cluster
+from steps.core.errors import Refused, StepError, Temporary
 from steps.runbooks.import_sql import load, rows, statements
 from steps.runbooks.import_sql.reading import programs
 from steps.runbooks.import_sql.reading.decoding import decoded
 from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
+from steps.runbooks.restore.abandon import abandon_restores
 
 TABLE = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n INT);\n"
 
@@ -164,6 +173,90 @@ def test_killed_import_can_be_repeated(group, bucket, sql, monkeypatch, module, 
     import_text(bucket, group, text, schema="shop")
     sql("INSERT INTO shop.t VALUES (2, 0)")
     assert sql("SELECT * FROM shop.v") == [(2,), (9,)] and sql("SHOW TABLES IN shop") == [("t",), ("v",)]
+
+
+def test_unfinished_import_names_its_command_and_can_be_abandoned(group, bucket, sql, monkeypatch):
+    def kill(*_arguments):
+        raise Killed
+
+    monkeypatch.setattr(rows, "query", kill)
+    monkeypatch.setattr(load, "_discard", kill)
+    with pytest.raises(Killed):
+        import_text(bucket, group, TABLE + "INSERT INTO t VALUES (1, 2);", schema="`shop #é`", invisible_key=True)
+    target, resource = Target(group[0].address, ROOT), Cluster(metadata={"name": "demo", "namespace": "db"})
+    with target.session() as connection:
+        (unfinished,) = read_unfinished(connection, resource)
+
+    key = unfinished.parameters["file"]
+    pairs = ("cluster=demo", f"file={key}", "schema=`shop #é`", "invisible-key=true")
+    command = ["tiphys", "submit", "import-sql", "-n", "db", *(word for pair in pairs for word in ("-p", pair))]
+    assert f"`{shlex.join(command)}`" in unfinished.advice(resource) and bucket.get(key)
+    assert unfinished.record.scope.schemas == {"shop #é"} and not unfinished.partial_data
+    accounts = "SELECT 1 FROM mysql.user WHERE user LIKE 'tiphys%import'"
+    assert sql(accounts)
+    abandon_restores(SimpleNamespace(cluster=lambda _name: resource), "demo", target, "latest", dry_run=False)
+    assert not sql(accounts)
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(900)
+def test_import_is_repeated_on_the_new_primary_after_a_failover(bucket, tmp_path, monkeypatch):
+    text = TABLE + "".join(f"INSERT INTO t VALUES ({n}, {n});\n" for n in range(1, 101))
+    run = statements.StagingSession.run
+
+    def ask(server, statement):
+        with session(server.address, 3306, ROOT) as connection:
+            return query(connection, statement)
+
+    with mysql_group(tmp_path, [f"{own_subnet(98)}.{number}" for number in (21, 22, 23)]) as (old, *others):
+
+        def run_or_kill(self, action):
+            if action.line == 50:
+                old.kill()
+            return run(self, action)
+
+        with monkeypatch.context() as patch, pytest.raises(Temporary):
+            patch.setattr(rows, "TRANSACTION_BYTES", 1)
+            patch.setattr(statements.StagingSession, "run", run_or_kill)
+            import_text(bucket, [old, *others], text, schema="shop")
+        (new,) = eventually(lambda: [each for each in others if ask(each, "SELECT @@super_read_only") == [(0,)]])
+        assert ask(new, r"SHOW DATABASES LIKE 'tiphys\_%'")
+
+        import_text(bucket, sorted(others, key=lambda each: each is not new), text, schema="shop")
+
+        for server in others:
+            assert ask(server, "SELECT COUNT(*), SUM(n) FROM shop.t") == [(100, 5050)]
+            assert not ask(server, r"SHOW DATABASES LIKE 'tiphys\_%'")
+            assert not ask(server, "SELECT 1 FROM mysql.user WHERE user LIKE 'tiphys%import'")
+
+
+def test_transaction_is_repeated_after_a_deadlock(group, bucket, sql, monkeypatch):
+    redirected, deadlocks = statements.redirected, [mysql.connector.Error(errno=rows.DEADLOCK)]
+
+    def fail_once(action, *rest):
+        if action.line == 2 and deadlocks:
+            raise deadlocks.pop()
+        return redirected(action, *rest)
+
+    monkeypatch.setattr(statements, "redirected", fail_once)
+    import_text(bucket, group, TABLE + "INSERT INTO t VALUES (1, 2);", schema="shop")
+    assert sql("SELECT * FROM shop.t") == [(1, 2)] and not deadlocks
+
+
+def test_binary_data_without_an_introducer_is_not_reported_as_changed(group, bucket, sql):
+    text = b"""SET sql_mode = ''; CREATE TABLE t (id TINYINT PRIMARY KEY, b BLOB); INSERT INTO t VALUES (1, '\xff');
+        CREATE TABLE u (id TINYINT PRIMARY KEY, b BLOB); INSERT INTO u VALUES (999, '\xff'), (1, '\xfe');"""
+    notes = import_text(bucket, group, text, schema="shop").notes
+    assert sql("SELECT HEX(b) FROM shop.t") == [("FF",)] and ["shop.u" in note for note in notes] == [True]
+
+
+def test_routine_keeps_the_collation_that_its_schema_had(group, bucket, sql):
+    text = """CREATE DATABASE shop COLLATE utf8mb4_bin; ALTER DATABASE shop COLLATE latin1_bin;
+        CREATE PROCEDURE shop.p(a TEXT) DO a; ALTER DATABASE shop COLLATE utf8mb4_bin;"""
+    import_text(bucket, group, text)
+    collations = "SELECT database_collation, default_collation_name FROM information_schema.routines"
+    collations += " JOIN information_schema.schemata ON schema_name = routine_schema WHERE schema_name = 'shop'"
+    assert sql(collations) == [("latin1_bin", "utf8mb4_bin")]
 
 
 def test_upload_is_encrypted_and_a_copy_of_it_belongs_to_the_user(bucket):

@@ -220,6 +220,7 @@ def discard(connection: Connection, target: Target, state: Restore) -> None:
         ):
             query(worker, f"DROP DATABASE IF EXISTS {quoted(schema_name)}")
 
+    query(connection, f"DROP USER IF EXISTS {names.account}")
     with_short_locks(target, names.schemas, remove)
     drop_unused_accounts(connection, state.accounts or [])
     log("staged-tables-discarded", backup=state.backup, scope=str(state.scope))

@@ -46,6 +46,11 @@ class TemporaryNames:
         return f"tiphys_{self.restore.id[:8]}_"
 
     @property
+    def account(self) -> str:
+        """The name of the account with which an import fills the staging schemas."""
+        return f"{self.prefix}import"
+
+    @property
     def schemas(self) -> dict[str, str]:
         """Staging schema names, keyed by live schema.
 

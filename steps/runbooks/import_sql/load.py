@@ -20,8 +20,7 @@ from steps.backups.swap.catalog import read_catalog
 from steps.backups.swap.displaced_tables import plan_moves, read_displaced, save_moves
 from steps.backups.swap.old_rows import describe_old_rows
 from steps.backups.swap.replace import discard, replace_tables
-from steps.backups.swap.staging import TemporaryNames
-from steps.clients.mysql.connection import Connection, query, quoted
+from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, unquoted
 from steps.clients.mysql.tokens import Name
 from steps.cluster.restores.scope import Scope, read_existing_objects
 from steps.cluster.restores.state import ENDED_PHASES, LOCK, ROLLED_BACK, STAGING_PHASES, Restore, read_restores
@@ -35,7 +34,6 @@ from steps.runbooks.import_sql.reading.splitting import split
 from steps.runbooks.import_sql.reading.survey import survey
 from steps.runbooks.import_sql.staged_objects import delete_definitions, plan_of, read_plan
 from steps.runbooks.import_sql.staging import stage
-from steps.runbooks.import_sql.statements import loader_of
 from steps.runbooks.import_sql.stored_file import StoredFile
 
 PLACE = "SQL file "
@@ -136,7 +134,8 @@ def _check_file(file: StoredFile, target: Target, request: Request) -> Survey:
     major, minor, patch = map(int, re.findall(r"\d+", version)[:3])
     statements = split(decoded(file.chunks("check")))
     number = major * 10000 + minor * 100 + patch
-    found = survey(statements, request.schema, request.invisible_key, accounts, None, number, bool(fold_case))
+    schema = unquoted(request.schema) if re.fullmatch(QUOTED_NAME, request.schema) else request.schema
+    found = survey(statements, schema, request.invisible_key, accounts, None, number, bool(fold_case))
     if found.refusals:
         raise Refused.because(found.refusals)
     log("sql-file-checked", schemas=sorted(found.schemas), statements=found.statements)
@@ -195,6 +194,5 @@ def _swap(connection: Connection, target: Target, state: Restore) -> None:
 
 
 def _discard(connection: Connection, target: Target, state: Restore) -> None:
-    query(connection, f"DROP USER IF EXISTS {loader_of(TemporaryNames(state))}")
     discard(connection, target, state)
     restore_state.enter_phase(connection, state, ROLLED_BACK)

@@ -13,6 +13,7 @@ import click
 from steps.backups.encryption import Keyring
 from steps.backups.loading.primary import find_primary
 from steps.clients.mysql.connection import query
+from steps.clients.mysql.name_pattern import NameList
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client, options
 from steps.cluster.replication_wait import wait_until_applied
@@ -27,7 +28,7 @@ from steps.runbooks.import_sql.load import Request, Result, import_file
 from steps.runbooks.import_sql.stored_file import StoredFile
 
 KEY = Text("a key in the bucket", "A-Za-z0-9_./+=@:, ()-", 900, first="A-Za-z0-9_", example="imports/shop.sql.gz")
-SCHEMA = Text("a schema name", "A-Za-z0-9_$-", 64, example="shop")
+SCHEMA = NameList("a schema name", "A-Za-z0-9_$-", 64, form="names")
 MAX_NOTES = 100
 """Maximum number of adaptations or skipped statements in the summary. The log has all of them."""
 
