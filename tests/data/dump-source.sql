@@ -1,0 +1,127 @@
+-- The database that tests/servers/test_import_real_dumps.py dumps. MySQL and MariaDB both accept this file.
+SET NAMES utf8mb4, time_zone = '+05:30', sql_mode = 'NO_AUTO_VALUE_ON_ZERO';
+CREATE DATABASE shop CHARACTER SET utf8mb4;
+CREATE DATABASE `shop é-2` CHARACTER SET latin1;
+USE shop;
+
+CREATE TABLE numbers (
+  id INT AUTO_INCREMENT PRIMARY KEY, a TINYINT, b SMALLINT UNSIGNED, c MEDIUMINT, d INT(5) ZEROFILL, e BIGINT,
+  f BIGINT UNSIGNED, g DECIMAL(65, 30), h DECIMAL(65, 0), i FLOAT, j DOUBLE, k BIT(1) DEFAULT b'1', l BIT(64),
+  m BOOL DEFAULT TRUE, n DECIMAL(4, 2) DEFAULT -1.5
+) AUTO_INCREMENT = 70;
+INSERT INTO numbers VALUES
+  (0, -128, 0, -8388608, 7, -9223372036854775808, 0,
+   -99999999999999999999999999999999999.999999999999999999999999999999, REPEAT('9', 65), -3.40282e38,
+   -1.7976931348623157e308, 0, X'275C000A0D1A22FF', 0, 0),
+  (1, 127, 65535, 8388607, 4294967295, 9223372036854775807, 18446744073709551615, 0.000000000000000000000000000001, -1,
+   1.17549e-38, 2.2250738585072014e-308, 1, 18446744073709551615, 1, 99.99);
+INSERT INTO numbers (j) VALUES (0.1e0 + 0.2e0), (NULL);
+
+CREATE TABLE times (
+  id INT PRIMARY KEY, a DATE DEFAULT '0000-00-00', b TIME(6), c DATETIME(6), d YEAR,
+  e TIMESTAMP(6) NULL DEFAULT CURRENT_TIMESTAMP(6) ON UPDATE CURRENT_TIMESTAMP(6),
+  f TIMESTAMP NULL DEFAULT '2020-01-01 00:00:00', g DATE DEFAULT (CURRENT_DATE + INTERVAL 1 DAY)
+);
+INSERT INTO times (id, a, b, c, d, e) VALUES
+  (1, '0000-00-00', '-838:59:59', '0000-00-00', 0, '1970-01-01 05:30:01'),
+  (2, '2020-00-10', '12:00:00.000001', '9999-12-31 23:59:59.999999', 2155, '2038-01-19 08:44:07.999999');
+
+CREATE TABLE strings (
+  id INT PRIMARY KEY, a CHAR(4), b VARCHAR(99) DEFAULT 'it''s; \\ é', c TINYTEXT, d TEXT DEFAULT ('x'), e MEDIUMTEXT,
+  f LONGTEXT, g VARCHAR(256) CHARSET latin1, h VARCHAR(9) CHARSET utf16, i VARCHAR(9) CHARSET utf8mb3,
+  j VARCHAR(9) CHARSET sjis, k ENUM('', 'é', 'a''b', '2', 'x;y'), l SET('x', 'ü', 'a b'), m JSON,
+  n VARCHAR(9) COLLATE utf8mb4_bin COMMENT 'ENGINE=MyISAM; "é"', FULLTEXT (e), KEY (b(5), a DESC)
+) COMMENT 'it''s /* not */ a -- comment';
+CREATE TABLE bytes (
+  id BINARY(2) PRIMARY KEY, a VARBINARY(256), b TINYBLOB, c BLOB, d MEDIUMBLOB, e LONGBLOB, f BINARY(2) DEFAULT 'a'
+) ROW_FORMAT = COMPRESSED;
+DELIMITER //
+CREATE PROCEDURE fill() BEGIN
+  DECLARE n INT DEFAULT 0;
+  SET @bytes = X'';
+  WHILE n < 256 DO
+    INSERT INTO bytes (id, a) VALUES (CHAR(n, 39), CHAR(n));  -- it's a comment;
+    SET @bytes = CONCAT(@bytes, CHAR(n)), n = n + 1; /* and another; */
+  END WHILE;
+END//
+DELIMITER ;
+CALL fill();
+INSERT INTO bytes VALUES ('', @bytes, '', REVERSE(@bytes), ');\nDELIMITER $$\nsource x\n', REPEAT(@bytes, 5000), NULL);
+INSERT INTO strings VALUES
+  (1, '😀', '😀 `shop`.`bytes`; \\ '' " \0 \Z', '', 'a\r\nb', '/*!50003 x */ -- y', 'NULL', CONVERT(@bytes USING latin1),
+   '𝄞é', '€', 'ソ表', 'a''b', 'x,ü', '{"a": [1, 2.5, "é😀\\"\\\\", null], "b": 18446744073709551615}', 'a '),
+  (2, ' ', '', NULL, NULL, NULL, NULL, 'é', '', '', '', '2', '', 'null', ''),
+  (3, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, '', NULL, NULL, NULL);
+
+CREATE TABLE shapes (
+  id INT PRIMARY KEY, a GEOMETRY, b POINT NOT NULL /*!80003 SRID 0 */, c LINESTRING, d POLYGON, e MULTIPOINT,
+  f MULTILINESTRING, g MULTIPOLYGON, h GEOMETRYCOLLECTION, SPATIAL KEY (b)
+);
+INSERT INTO shapes VALUES (
+  1, ST_GeomFromText('POINT(10 20)', 4326), POINT(0.1, -2), ST_GeomFromText('LINESTRING(0 0, 1 1)'),
+  ST_GeomFromText('POLYGON((0 0, 1 0, 1 1, 0 0))'), ST_GeomFromText('MULTIPOINT(0 0, 1 1)'),
+  ST_GeomFromText('MULTILINESTRING((0 0, 1 1))'), ST_GeomFromText('MULTIPOLYGON(((0 0, 1 0, 1 1, 0 0)))'),
+  ST_GeomFromText('GEOMETRYCOLLECTION(POINT(1 1))')
+);
+
+CREATE TABLE computed (
+  id INT PRIMARY KEY, hidden INT INVISIBLE DEFAULT 7, a VARCHAR(9), b VARCHAR(20) AS (CONCAT(a, ',''é')) STORED,
+  c INT AS (id + 1) VIRTUAL, d BLOB, CONSTRAINT positive CHECK (id > 0) /*!80013 , KEY ((id * 2)) */
+);
+INSERT INTO computed (id, hidden, a, d) VALUES (1, 8, '),(', @bytes), (2, NULL, NULL, NULL);
+CREATE TABLE parts (id INT PRIMARY KEY, twice INT AS (2 * id) STORED)
+  PARTITION BY RANGE (id) (PARTITION low VALUES LESS THAN (5), PARTITION high VALUES LESS THAN MAXVALUE);
+INSERT INTO parts (id) VALUES (1), (9);
+/*!80030 SET sql_generate_invisible_primary_key = ON */;
+CREATE TABLE `select ``ü`` ;` (`table` INT /*M! PRIMARY KEY */, `a b` INT);
+INSERT INTO `select ``ü`` ;` VALUES (2, 1), (1, 2);
+CREATE TABLE vectors (id INT PRIMARY KEY /*!90000 , a VECTOR(2) */);
+INSERT INTO vectors VALUES (1 /*!90000 , STRING_TO_VECTOR('[0.1, -2]') */);
+
+CREATE TABLE defaults (
+  id INT PRIMARY KEY, a DATE DEFAULT (NOW()), b INT DEFAULT (id), c CHAR(36) DEFAULT (UUID()), CHECK (id > 0)
+);
+INSERT INTO defaults (id, a) VALUES (1, '2020-01-01');
+
+CREATE TABLE audit (id INT AUTO_INCREMENT PRIMARY KEY, note VARCHAR(20), CHECK (note != ''));
+CREATE TABLE child (
+  id INT PRIMARY KEY, number INT, parent INT, CONSTRAINT numbered FOREIGN KEY (number) REFERENCES numbers (id)
+  ON DELETE CASCADE, FOREIGN KEY (parent) REFERENCES child (id) ON DELETE SET NULL
+);
+CREATE TABLE `shop é-2`.`größe` (id INT PRIMARY KEY, a TEXT, FOREIGN KEY (id) REFERENCES shop.numbers (id));
+INSERT INTO `shop é-2`.`größe` VALUES (0, 'é€');
+
+SET sql_mode = 'STRICT_ALL_TABLES';
+CREATE TRIGGER noted AFTER INSERT ON child FOR EACH ROW INSERT INTO audit (note) VALUES ('é;');
+CREATE TRIGGER earlier AFTER INSERT ON child FOR EACH ROW PRECEDES noted INSERT INTO shop.audit (note) VALUES ("x");
+INSERT INTO child VALUES (2, 0, NULL), (1, 1, 2);
+CREATE FUNCTION twice(x INT) RETURNS INT DETERMINISTIC COMMENT 'it''s' RETURN 2 * x;
+CREATE VIEW z AS SELECT id, twice(id) AS doubled, 'é''\\' AS `a b` FROM child;
+CREATE ALGORITHM = TEMPTABLE SQL SECURITY INVOKER VIEW a AS SELECT * FROM z;
+CREATE VIEW checked AS SELECT id, note FROM audit WHERE id > 1 WITH CHECK OPTION;
+CREATE VIEW `shop é-2`.joined AS SELECT g.a, doubled FROM `shop é-2`.`größe` g JOIN shop.a ON g.id < a.id;
+CREATE EVENT tidy ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' COMMENT 'é' DO DELETE FROM audit;
+CREATE EVENT paused ON SCHEDULE AT '2037-01-01' ON COMPLETION PRESERVE DISABLE DO DELETE FROM audit;
+DELIMITER //
+CREATE TRIGGER guarded BEFORE UPDATE ON child FOR EACH ROW BEGIN
+  -- it's a comment;
+  IF NEW.id < 0 THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'no;'; END IF; /* and another */
+  SET NEW.id = CASE WHEN NEW.id > 9 THEN 9 ELSE NEW.id END--1;
+END//
+CREATE PROCEDURE looping(INOUT n INT) SQL SECURITY INVOKER main: BEGIN
+  DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
+  CREATE TEMPORARY TABLE scratch (id INT);
+  REPEAT SET n = n-1; UNTIL n < 0 END REPEAT;
+  SELECT /*+ MAX_EXECUTION_TIME(1000) */ COUNT(*)/2 FROM scratch;
+END main//
+SET sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES'//
+CREATE FUNCTION "quoted"() RETURNS TEXT NO SQL BEGIN RETURN 'a\' || 'b'; END//
+CREATE TRIGGER "ansi" BEFORE DELETE ON "child" FOR EACH ROW SET @a = OLD."id" || '\'//
+SET sql_mode = ''//
+DELIMITER ;
+
+-- A routine keeps the collation that its schema had, and the character set of the client that created it.
+SET NAMES latin1;
+CREATE PROCEDURE legacy(a VARCHAR(9)) SELECT 'é', a;
+CREATE VIEW old AS SELECT 'é' AS a;
+ALTER DATABASE shop COLLATE utf8mb4_unicode_ci;
