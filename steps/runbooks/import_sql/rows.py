@@ -17,7 +17,7 @@ from steps.clients.mysql.connection import query
 from steps.clients.mysql.tokens import Name
 from steps.core.errors import StepError
 from steps.runbooks.import_sql.reading.model import MIB, Rows
-from steps.runbooks.import_sql.statements import Rejected, StagingSession
+from steps.runbooks.import_sql.statements import StagingSession
 
 TRANSACTION_BYTES = MIB // 2
 """A transaction ends after this much SQL. That is far below the group's limit, even though rows grow in the binlog."""
@@ -108,6 +108,8 @@ class RowLoader:
 
     def _insert(self, number: int, batch: list[Rows], spread: bool) -> bool:
         """Run one transaction, and return whether it generated an AUTO_INCREMENT value."""
+        import mysql.connector
+
         session = self._sessions[number]
         for attempts_left in reversed(range(ATTEMPTS)):
             query(session.connection, "DO LAST_INSERT_ID(0)")
@@ -115,7 +117,7 @@ class RowLoader:
             try:
                 warnings = sum(map(session.run, batch))
                 break
-            except Rejected as error:
+            except mysql.connector.Error as error:
                 if error.errno != DEADLOCK or not attempts_left:
                     raise
         generated = bool(query(session.connection, "SELECT LAST_INSERT_ID()")[0][0])

@@ -49,6 +49,8 @@ def stage(target: Target, state: Restore, found: Survey, todo: Iterable[Action],
             elif action.name.schema not in existing:
                 # An existing schema keeps its options, because other tables depend on them.
                 _set_schema_options(tables, action, names)
+                if not isinstance(action, Create):
+                    programs.append(action)  # A stored program keeps the collation that its schema has at its creation.
         loader.drain()
     views: dict[tuple[str, str], str] = {}
     with target.session() as connection:

@@ -17,9 +17,12 @@ from steps.runbooks.import_sql.reading.model import Action, Rows, Session
 HEAD_BYTES = 600
 """Length of the start of an INSERT that is searched for the table's name."""
 
-_ROW_ERRORS = {1062: "Duplicate entry", 1366: "Incorrect value", 1292: "Incorrect value", 1064: "Syntax error"}
+_ROW_ERRORS = {1062: "Duplicate entry", 1292: "Incorrect value", 1064: "Syntax error"}
+_ROW_ERRORS |= {1366: "Incorrect value, or text that is not in the character set of SET NAMES"}
 """Short descriptions of the errors whose messages quote row values, which must not be logged."""
 _ACCESS_DENIED = (1044, 1142, 1227, 1370)
+_NOT_TEXT = 1300
+"""The parser's warning about binary data without `_binary`, as mariadb-dump writes it. The value is not changed."""
 _NAME_ENDS = frozenset({"(", "FOR", "SCHEDULE", "VALUES", "VALUE", "SET", "SELECT"})
 
 
@@ -42,7 +45,7 @@ def confined(target: Target, names: TemporaryNames) -> Iterator[Target]:
 
     The server thus protects all other data, whatever a statement contains.
     """
-    user, password = loader_of(names), f"{secrets.token_urlsafe(24)}-aA1"
+    user, password = names.account, f"{secrets.token_urlsafe(24)}-aA1"
     with target.session() as connection:
         query(connection, "CREATE USER %s@'%' IDENTIFIED BY %s", [user, password])
         query(connection, "GRANT SESSION_VARIABLES_ADMIN, REFERENCES ON *.* TO %s@'%'", [user])
@@ -53,11 +56,6 @@ def confined(target: Target, names: TemporaryNames) -> Iterator[Target]:
     yield replace(target, credentials=replace(target.credentials, user=user, password=password))
     with target.session() as connection:
         query(connection, f"DROP USER {user}")
-
-
-def loader_of(names: TemporaryNames) -> str:
-    """Return the name of the temporary account."""
-    return f"{names.prefix}import"
 
 
 class StagingSession:
@@ -80,7 +78,10 @@ class StagingSession:
                 self.connection.cmd_query(f"USE {schema}")
                 self._current = action.session, schema
             sql = redirected(action, self._staging, self._fold_case)
-            return int(self.connection.cmd_query(sql)["warning_count"])
+            count = int(self.connection.cmd_query(sql)["warning_count"])
+            # The parser's warnings come first, so the last one shows whether there are others.
+            last = query(self.connection, f"SHOW WARNINGS LIMIT {count - 1}, 1") if 0 < count < 0xFFFF else []
+            return 0 if last and last[0][1] == _NOT_TEXT else count
         except mysql.connector.Error as error:
             if not refuses_statement(error) and error.errno not in _ACCESS_DENIED:
                 raise
