@@ -19,7 +19,7 @@ from steps.backups.swap.rename import Swap
 from steps.clients.mysql.connection import query, session
 from steps.cluster.resource import Cluster
 from steps.core.errors import Refused, StepError, Temporary
-from steps.runbooks.import_sql import load, rows, statements
+from steps.runbooks.import_sql import indexes, load, rows, statements
 from steps.runbooks.import_sql.reading import programs
 from steps.runbooks.import_sql.reading.decoding import decoded
 from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
@@ -271,3 +271,34 @@ def test_upload_is_encrypted_and_a_copy_of_it_belongs_to_the_user(bucket):
     bucket.put("imports/plain.sql", b"-- changed")
     with pytest.raises(StepError, match="was replaced"):
         list(files[2].chunks("load"))
+
+
+INDEXED = {
+    "item": "CREATE TABLE item (id INT PRIMARY KEY, kind INT, at DATE DEFAULT '0000-00-00', code INT, UNIQUE KEY (code),"
+    " KEY (kind), KEY `a b` (at DESC) COMMENT 'x,\\ny' INVISIBLE, KEY ((id + 1)),"
+    " FOREIGN KEY (kind) REFERENCES kind (id) ON DELETE CASCADE);\n",
+    "kind": "CREATE TABLE kind (n INT PRIMARY KEY, id INT, name CHAR(9), UNIQUE KEY (id), KEY (name(3)));\n",
+}
+ROWS = {"item": "INSERT INTO item VALUES (1,7,NULL,3);\n", "kind": "INSERT INTO kind VALUES (1,7,'tool');\n"}
+
+
+@pytest.mark.parametrize(
+    "parts",
+    [
+        [INDEXED["item"], ROWS["item"], INDEXED["kind"], ROWS["kind"]],
+        [*INDEXED.values(), *ROWS.values(), "ALTER TABLE item RENAME KEY `a b` TO later;\n"],
+    ],
+)
+def test_deferred_indexes_and_foreign_keys_are_added_as_defined(group, bucket, sql, monkeypatch, parts):
+    text = ("SET sql_mode = '', foreign_key_checks = 0;\n" + "".join(parts)).encode()
+    sql("CREATE DATABASE shop")
+    run_client("mysql", group[0].address, "shop", input=text)
+    source, deferred = contents(group[0].address, "shop"), []
+    sql("DROP DATABASE shop")
+    monkeypatch.setattr(indexes, "MIN_BYTES", 1)
+    monkeypatch.setattr(indexes, "log", lambda _, **fields: deferred.append(fields["indexes"]))
+
+    import_text(bucket, group, text, schema="shop")
+
+    assert deferred == [3, 1]
+    assert [contents(server.address, "shop") for server in group] == [source] * 3

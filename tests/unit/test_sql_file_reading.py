@@ -364,3 +364,8 @@ def test_carriage_return_does_not_hide_the_rest_of_the_file(line):
 def test_rows_after_a_trigger_are_refused_with_advice():
     with pytest.raises(Refused, match=r"line 3: .* Load the file into a server and dump that"):
         read(TABLE + b"CREATE TRIGGER g AFTER INSERT ON t FOR EACH ROW DO 1;\nINSERT INTO t VALUES (1,2);")
+
+
+def test_repeated_cause_is_reported_for_its_first_line_only():
+    (refusal,) = survey(split([b"CREATE TABLE a (id INT PRIMARY KEY);\nCREATE TABLE b (id INT PRIMARY KEY);"])).refusals
+    assert refusal.startswith("line 1: no schema is selected")

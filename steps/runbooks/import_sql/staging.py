@@ -15,6 +15,7 @@ from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.tokens import Cursor, Name, tokenize
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import Restore
+from steps.runbooks.import_sql.indexes import RemovedIndexes
 from steps.runbooks.import_sql.reading.model import Action, Create, Drop, Rows, Survey
 from steps.runbooks.import_sql.rows import RowLoader
 from steps.runbooks.import_sql.staged_objects import save_definitions
@@ -34,13 +35,17 @@ def stage(target: Target, state: Restore, found: Survey, todo: Iterable[Action],
             StagingSession(stack.enter_context(limited.session(ALTER_TIMEOUT_SECONDS)), names.schemas)
             for _ in range(parallel + 1)
         )
+        alters = stack.enter_context(limited.session(ALTER_TIMEOUT_SECONDS))
+        indexes = RemovedIndexes(alters, names.schemas, found.row_bytes)
         loader = stack.enter_context(closing(RowLoader(others)))
         for action in todo:
             if isinstance(action, Rows):
+                indexes.remove(action.name)
                 loader.add(action)
             elif action.kind == "table":
-                if not isinstance(action, Create):
+                if indexes.pending or not isinstance(action, Create):
                     loader.drain()
+                    indexes.add_back()
                 if isinstance(action, Drop):
                     programs = _without_triggers(programs, action.name)
                 tables.run(action)
@@ -52,6 +57,7 @@ def stage(target: Target, state: Restore, found: Survey, todo: Iterable[Action],
                 if not isinstance(action, Create):
                     programs.append(action)  # A stored program keeps the collation that its schema has at its creation.
         loader.drain()
+        indexes.add_back()
     views: dict[tuple[str, str], str] = {}
     with target.session() as connection:
         session = StagingSession(connection, names.schemas)

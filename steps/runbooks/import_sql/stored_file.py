@@ -33,7 +33,7 @@ def upload_file(bucket: Bucket, chunks: Iterable[bytes], keyring: Keyring | None
     cipher = Cipher.new(keyring, key) if keyring else None
     seal = cipher.sealer(key).seal if cipher else lambda content, _last: content
     header = json.dumps({"name": key, "encryption": cipher.description if cipher else None})
-    compressor = zstandard.ZstdCompressor(level=1, write_checksum=True).compressobj()
+    compressor = zstandard.ZstdCompressor(level=1, write_checksum=True, threads=2).compressobj()
     upload = Upload(bucket, key)
     try:
         upload.write((MAGIC + header.encode()).ljust(HEADER_BYTES))

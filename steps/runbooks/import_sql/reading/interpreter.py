@@ -150,7 +150,7 @@ class Interpreter:
                 "If the rows do not need the trigger, you can instead move CREATE TRIGGER after them"
             )
         table.has_rows = True
-        self.survey.row_bytes += len(sql)
+        self.survey.row_bytes[name] += len(sql)
         ranges = [(head.end(), len(sql))] if checked else batches(sql, head.end(), session.quoting)
         if generated := self._generated_positions(table, head["columns"]):
             self.survey.adapt("values of generated columns left to the server")

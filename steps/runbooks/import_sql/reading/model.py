@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -140,7 +141,7 @@ class Survey:
         objects: The line of the first creation of each (kind, name) other than a schema, even if it is dropped later.
         enabled_events: The events to enable after the import.
         refusals: Reasons such as "line 7: ...", for `Refused.because`. The file can be imported if there are none.
-        row_bytes: The total size of the INSERT statements.
+        row_bytes: The size of the INSERT statements for each table.
         late_clauses: The ALTER TABLE clauses to fold into each CREATE TABLE, by the number of that statement.
         keyless: The numbers of the CREATE TABLE statements that get an invisible primary key.
     """
@@ -153,7 +154,7 @@ class Survey:
     skipped: dict[str, Note] = field(default_factory=dict)
     refusals: list[str] = field(default_factory=list)
     statements: int = 0
-    row_bytes: int = 0
+    row_bytes: Counter[Name] = field(default_factory=Counter)
     late_clauses: dict[int, list[str]] = field(default_factory=dict)
     keyless: set[int] = field(default_factory=set)
     line: int = 0

@@ -8,7 +8,10 @@ from steps.runbooks.import_sql.reading.interpreter import Interpreter
 from steps.runbooks.import_sql.reading.model import BadFile, Options, RawStatement, Survey
 
 MAX_REFUSALS = 10
-"""The pass ends after this many refusals, because later ones are often caused by earlier ones."""
+"""The pass ends after this many refusals, because later ones are often caused by earlier ones.
+
+A cause that repeats is reported only for its first line.
+"""
 
 
 def survey(
@@ -24,13 +27,16 @@ def survey(
     known = None if accounts is None else frozenset(accounts)
     result = Survey(Options(default_schema, invisible_key, known, definer, server_version, fold_case))
     interpreter = Interpreter(result)
+    causes: list[str] = []
     try:
         for statement in statements:
             try:
                 interpreter.read(statement)
             except BadFile as error:
-                result.refusals.append(error.reason)
-            if len(result.refusals) >= MAX_REFUSALS:
+                if (cause := error.reason.partition(": ")[2]) not in causes:
+                    result.refusals.append(error.reason)
+                causes.append(cause)
+            if len(causes) >= MAX_REFUSALS:
                 return result
         interpreter.finish()
     except BadFile as error:
