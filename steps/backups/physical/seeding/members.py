@@ -51,7 +51,7 @@ class OtherServers:
         self._clones: dict[str, threading.Thread] = {}
         self._errors: dict[str, str] = {}
         self._given_up: set[str] = set()
-        self._deadline = float("inf")
+        self._deadline: float | None = None  # It is set when the first server begins to clone.
 
     @property
     def sent(self) -> int:
@@ -63,8 +63,8 @@ class OtherServers:
 
     def advance(self, cluster: Cluster, pods: list[Object], donor: Donor, root: Credentials) -> str:
         """Take the next step on each server, and describe what the first server still has to wait for."""
-        if donor.playbacks:
-            self._deadline = min(self._deadline, now() + START_SECONDS)
+        if donor.playbacks and self._deadline is None:
+            self._deadline = now() + START_SECONDS
         by_name, waiting = {name_of(pod): pod for pod in pods}, {}
         for name in (pod_name(cluster.name, index) for index in range(1, cluster.server_count)):
             try:
@@ -72,7 +72,7 @@ class OtherServers:
             except StepError as error:
                 waiting[name] = str(error)
         unstarted = [name for name, reason in waiting.items() if reason and name not in self._clones]
-        if donor.playbacks and not self._data.released.is_set() and (not unstarted or now() > self._deadline):
+        if self._deadline and not self._data.released.is_set() and (not unstarted or now() > self._deadline):
             self._shared.recipients = 1 + len(self._clones.keys() - self._given_up)
             self._data.released.set()
         reasons = "; ".join(f"{name}: {reason}" for name, reason in waiting.items() if reason)
@@ -82,12 +82,12 @@ class OtherServers:
 
     def _advance(self, cluster: Cluster, name: str, pod: Object | None, donor: Donor, root: Credentials) -> str:
         # Until the first server clones from this donor, it may already have the data, and the operator may be at work.
-        may_start = bool(donor.playbacks) and not self._data.released.is_set()
+        may_start = bool(self._deadline) and not self._data.released.is_set()
         address = pod and recipient.is_configured(pod) and server_addresses([pod]).get(name)
         if not address:
             if name in self._clones or may_start:
                 return "has not started"
-            return self._give_up(name, "it did not start in time") if donor.playbacks else ""
+            return self._give_up(name, "it did not start in time") if self._deadline else ""
         clone = self._clones.get(name)
         if clone and clone.is_alive():
             return "the clone has not finished"
