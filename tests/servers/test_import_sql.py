@@ -274,8 +274,8 @@ def test_upload_is_encrypted_and_a_copy_of_it_belongs_to_the_user(bucket):
 
 
 INDEXED = {
-    "item": "CREATE TABLE item (id INT PRIMARY KEY, kind INT, at DATE DEFAULT '0000-00-00', code INT, UNIQUE KEY (code),"
-    " KEY (kind), KEY `a b` (at DESC) COMMENT 'x,\\ny' INVISIBLE, KEY ((id + 1)),"
+    "item": "CREATE TABLE item (id INT PRIMARY KEY, kind INT, at DATE DEFAULT '0000-00-00', code INT,"
+    " UNIQUE KEY (code), KEY (kind), KEY `a b` (at DESC) COMMENT 'x,\\ny' INVISIBLE, KEY ((id + 1)),"
     " FOREIGN KEY (kind) REFERENCES kind (id) ON DELETE CASCADE);\n",
     "kind": "CREATE TABLE kind (n INT PRIMARY KEY, id INT, name CHAR(9), UNIQUE KEY (id), KEY (name(3)));\n",
 }

@@ -76,3 +76,10 @@ def test_failed_reading_does_not_end_the_object_early_for_another_recipient():
 def test_resuming_recipient_gets_only_the_chunks_that_it_lacks():
     frames = shared_by(2, Stored()).frames(NAMES[0], lambda chunk: chunk == 1)
     assert list(frames) == contents(NAMES[0])[FRAMES // 2 :]
+
+
+def test_recipient_that_starts_again_gets_the_frames_that_have_left_the_window():
+    shared = shared_by(2, Stored())
+    fast, restarted = shared.frames(NAMES[0]), shared.frames(NAMES[0])
+    assert [next(restarted), next(fast), next(fast)] == [contents(NAMES[0])[number] for number in (0, 0, 1)]
+    assert list(shared.frames(NAMES[0])) == contents(NAMES[0])
