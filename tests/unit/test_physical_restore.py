@@ -239,13 +239,13 @@ def test_new_cluster_does_not_write_the_keyring_file_of_its_source(monkeypatch, 
         monkeypatch.setattr(step, dependency, MagicMock())
     monkeypatch.setattr(NewCluster, "plan", lambda new, _: (new.wanted, SourceSpec.of(resource)))
     monkeypatch.setattr(step, "checked_copy", lambda _, name, source, wanted, __: copy_of(source, name, wanted))
-    monkeypatch.setattr(step, "seed", lambda *arguments: built.extend(arguments[-1]()))
+    monkeypatch.setattr(step, "seed", lambda *arguments, **_: built.extend(arguments[-1]()))
     step.clone_backup.function("other", name, "b", "backup", 1, 0, "5Gi", None, None, "test", "allowed")
     assert built[0]["spec"]["keyring"]["file"]["fileName"] == f"keys-{name}"
 
 
 def test_timeout_names_the_last_clone_error(fast_clock, monkeypatch):
-    monkeypatch.setattr(seed, "_advance", lambda *arguments: arguments[-1]("No key (error 1815)") or "waiting")
+    monkeypatch.setattr(seed, "_advance", lambda *arguments: arguments[-2]("No key (error 1815)") or "waiting")
     with pytest.raises(StepError, match=r"last clone error was: No key \(error 1815\)"):
         wait_for_clone(idle_donor())
 

@@ -185,7 +185,9 @@ def find_backup(
         if backup in physical:
             protect(backup)
             alone = clone == "always" or (clone == "auto" and replayed >= MIN_TRANSACTIONS)
-            return with_request(_physical_outputs(new, backup, alone, recovery=bool(recovery_target) and not dry_run))
+            return with_request(
+                _physical_outputs(new, backup, alone=alone, recovery=bool(recovery_target) and not dry_run)
+            )
         found = request.resolve(
             kube, bucket, cluster=cluster, backup=backup, from_cluster=from_cluster, schemas=schemas, tables=tables
         )
@@ -238,7 +240,7 @@ def find_backup(
     return with_request(outputs)
 
 
-def _physical_outputs(new: NewCluster, name: str, alone: bool, *, recovery: bool) -> FindBackupOutputs:
+def _physical_outputs(new: NewCluster, name: str, *, alone: bool, recovery: bool) -> FindBackupOutputs:
     """Return this step's outputs for a physical backup.
 
     In this case clone-backup creates the cluster, and deploy-cluster only checks it. With `alone`, the cluster is
