@@ -1,4 +1,4 @@
-"""Creates a cluster whose first server clones a physical backup from this process.
+"""Creates a cluster whose servers clone a physical backup from this process. `members` covers all but the first.
 
 After the clone, the operator's sidecar logs in with the password in the cluster's root Secret, and it does not reset
 that password (sidecar_main.py, 9.1.0-2.2.2). The Secret therefore holds the backup's password until the group exists.
