@@ -41,6 +41,7 @@ def check_history(seed, source, copy, bucket):
         history.extend(60)
     skippable = [entry for entry in history.committed[in_backup:] if entry.skippable]
     skipped = random.sample(skippable, min(len(skippable), random.choice([0, 1, 1, 2, 3])))
+    skipped = [entry for entry in skipped if not drops_excluded_table(entry.statements[0], Selection(exclude=exclude))]
     kept = [statement for entry in history.committed if entry not in skipped for statement in entry.statements]
     oracle = run_directly(copy, kept)
 
@@ -68,6 +69,15 @@ def check_history(seed, source, copy, bucket):
         error.add_note(f"seed {seed}, exclude {exclude}\n{script}")
         raise
     return " and ".join(filter(None, [skipped and "skips", exclude and "excludes"])) or "plain", done.verdict
+
+
+def drops_excluded_table(statement, wanted):
+    """Return whether a statement drops only excluded tables.
+
+    If it were skipped, a later RENAME to such a name would fail on the oracle, but not in the copy, which lacks it.
+    """
+    names = re.findall(r"(\w+)\.(\w+)", statement)
+    return statement.startswith("DROP TABLE") and not any(wanted.table(*name) for name in names)
 
 
 def run_directly(server, statements, unchecked=()):
