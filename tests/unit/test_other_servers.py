@@ -27,6 +27,7 @@ def world(monkeypatch):
     recipient.admit_operator = lambda address, _: admitted.append(address)
     monkeypatch.setattr(members, "recipient", recipient)
     monkeypatch.setattr(members, "session", session)
+    monkeypatch.setattr(members, "operator_login", Mock())
     monkeypatch.setattr(members, "query", Mock())
     monkeypatch.setattr(members, "server_addresses", lambda pods: {name: name for name in map(members.name_of, pods)})
     others = members.OtherServers(None, SimpleNamespace(recording=SimpleNamespace(objects=[])))

@@ -14,7 +14,12 @@ def name_of(obj: Object) -> str:
 
 def is_ready(pod: Object) -> bool:
     """Return whether a pod is Ready and not terminating."""
-    return not is_terminating(pod) and _condition(pod, "Ready").get("status") == "True"
+    return not is_terminating(pod) and has_condition(pod, "Ready")
+
+
+def has_condition(pod: Object, kind: str) -> bool:
+    """Return whether a pod's condition of the given type is true."""
+    return _condition(pod, kind).get("status") == "True"
 
 
 def is_terminating(pod: Object) -> bool:

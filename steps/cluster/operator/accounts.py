@@ -90,6 +90,13 @@ def names_in_secrets(kube: Kube, cluster: str) -> tuple[str, ...]:
         return ()
 
 
+def operator_login(kube: Kube, cluster: str, root: Credentials) -> Credentials:
+    """Return the operator's credentials, with the TLS settings of `root`. Raise NotFound if their Secret is missing."""
+    secret = kube.secret(admin_secret(cluster))
+    user, password = (secret[key] for key in ADMIN_KEYS)
+    return Credentials(user, password, root.trust)
+
+
 def pods_with_accounts(kube: Kube, cluster: str) -> list[Object]:
     """Return the pods to which a cluster's accounts replicate, which are its members and its read replicas."""
     return kube.all("pods", f"{CLUSTER_LABEL}={cluster},component=mysqld")
@@ -104,9 +111,14 @@ def names_on_server(connection: Connection) -> tuple[str, ...]:
     return tuple(sorted(user for (user,) in query(connection, _WITH_OPERATOR_GRANTS) if _OPERATOR_NAME.fullmatch(user)))
 
 
+def internal_accounts(connection: Connection, operator_accounts: Collection[str]) -> list[tuple[str, str]]:
+    """Return all internal accounts on a server, as (user, host)."""
+    return [(user, host) for user, host in query(connection, _ACCOUNTS) if is_internal(user, operator_accounts)]
+
+
 def internal_names(connection: Connection, operator_accounts: Collection[str]) -> list[str]:
     """Return the user names of all internal accounts on a server."""
-    return sorted({user for user, _ in query(connection, _ACCOUNTS) if is_internal(user, operator_accounts)})
+    return sorted({user for user, _ in internal_accounts(connection, operator_accounts)})
 
 
 def foreign_accounts(

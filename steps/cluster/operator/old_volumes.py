@@ -16,7 +16,7 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
-from steps.cluster.operator.names import admin_secret
+from steps.cluster.operator.accounts import operator_login
 from steps.cluster.operator.old_server import USER, OldServer
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import claim_name, pod_name
@@ -142,10 +142,9 @@ class OldVolumes:
         if all(pod in members for pod in self.pods):
             return ""
         try:
-            secret = self.kube.secret(admin_secret(self.cluster))
+            operator = operator_login(self.kube, self.cluster, self.root)
         except NotFound:
             return "waiting for the Secret with the operator's account"
-        operator = Credentials(secret["clusterAdminUsername"], secret["clusterAdminPassword"], self.root.trust)
         addresses = server_addresses(snapshot.servers)
         first = pod_name(self.cluster, 0)
         waiting = [pod for pod in self.pods if pod not in members]

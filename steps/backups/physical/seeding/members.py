@@ -23,7 +23,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.client import Kube
-from steps.cluster.operator.accounts import is_internal, names_in_secrets
+from steps.cluster.operator.accounts import internal_accounts, names_in_secrets, operator_login
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import new_password, pod_name
 from steps.cluster.topology import server_addresses
@@ -94,7 +94,7 @@ class OtherServers:
         with session(address, SERVER_PORT, root, what=name) as connection:
             state = recipient.clone_state(connection)
             if state == "Completed":
-                self._admit(connection, name, address, recipient.operator_login(self._kube, cluster.name, root))
+                self._admit(connection, name, address, operator_login(self._kube, cluster.name, root))
             elif state == "In Progress" and not cluster.is_initialized:
                 recipient.watch_clone(connection, f"{donor.host}:{donor.port}", lambda _: None)
                 return "the clone has not finished"
@@ -144,15 +144,13 @@ def share_accounts(kube: Kube, cluster: str, target: Target) -> None:
     def definitions(host: str) -> dict[tuple[str, str], list[str]]:
         with replace(target, host=host).session() as connection:
             query(connection, "SET print_identified_with_as_hex = ON")
-            accounts = query(connection, "SELECT CAST(user AS CHAR), CAST(host AS CHAR) FROM mysql.user")
             return {
                 account: [
                     str(sql)
                     for what in ("CREATE USER", "GRANTS FOR")
                     for (sql,) in query(connection, f"SHOW {what} %s@%s", account)
                 ]
-                for account in accounts
-                if is_internal(account[0], own)
+                for account in internal_accounts(connection, own)
             }
 
     others = [definitions(host) for host in target.others]

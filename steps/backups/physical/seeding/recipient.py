@@ -12,13 +12,12 @@ from steps.backups.loading.disabled_events import alter_event, read_events
 from steps.backups.loading.rows import Target
 from steps.backups.loading.temporary_settings import on_members
 from steps.clients.kube.api import Object
+from steps.clients.kube.pods import has_condition
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
-from steps.cluster.client import Kube
 from steps.cluster.cluster_set import query_metadata, read_cluster_set
 from steps.cluster.operator.accounts import ARCHIVER, create_admin_statements, drop_statement, unused_generated_accounts
 from steps.cluster.operator.channels import SHELL_CHANNELS
-from steps.cluster.operator.names import CONFIGURED_CONDITION, METADATA, admin_secret
-from steps.cluster.spec.source import lookup
+from steps.cluster.operator.names import CONFIGURED_CONDITION, METADATA
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 
@@ -31,13 +30,7 @@ _FAILOVER_SOURCES = (
 
 def is_configured(pod: Object) -> bool:
     """Return whether the operator's sidecar has finished setting up a pod's server."""
-    conditions = {each["type"]: each["status"] for each in lookup(pod, "status", "conditions") or ()}
-    return conditions.get(CONFIGURED_CONDITION) == "True"
-
-
-def operator_login(kube: Kube, cluster: str, root: Credentials) -> Credentials:
-    private = kube.secret(admin_secret(cluster))
-    return replace(root, user=private["clusterAdminUsername"], password=private["clusterAdminPassword"])
+    return has_condition(pod, CONFIGURED_CONDITION)
 
 
 def hold_back(connection: Connection) -> None:

@@ -42,7 +42,7 @@ from steps.clients.kube.pods import backoff_reason, name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.credentials import root_credentials
-from steps.cluster.operator.accounts import revoke_foreign_access
+from steps.cluster.operator.accounts import operator_login, revoke_foreign_access
 from steps.cluster.operator.old_volumes import MOST_SERVERS, leftover_claims
 from steps.cluster.policy.settings import SETTINGS
 from steps.cluster.resource import Cluster
@@ -342,7 +342,7 @@ def _advance(
             return waiting or "the clone has not finished"
         recipient.remove_channels(connection)
         if recipient.is_configured(first):
-            operator = recipient.operator_login(kube, name, root)
+            operator = operator_login(kube, name, root)
             if not recipient.accepts(address, operator):
                 recipient.admit_operator(connection, operator)
                 log("operator-admitted", user=operator.user)
