@@ -204,7 +204,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.3.0"
+            value: "0.4.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -313,7 +313,7 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
-        image: ghcr.io/tiphys/step:0.3.0
+        image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
             cpu: "1"
@@ -411,7 +411,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.3.0"
+            value: "0.4.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -538,7 +538,7 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
-        image: ghcr.io/tiphys/step:0.3.0
+        image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
             cpu: "4"
@@ -644,7 +644,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.3.0"
+            value: "0.4.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -753,7 +753,7 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
-        image: ghcr.io/tiphys/step:0.3.0
+        image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
             cpu: "2"
@@ -875,14 +875,14 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.3.0"
+            value: "0.4.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
-        image: ghcr.io/tiphys/step:0.3.0
+        image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
             cpu: "1"
@@ -1032,14 +1032,14 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.3.0"
+            value: "0.4.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
-        image: ghcr.io/tiphys/step:0.3.0
+        image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
             cpu: "1"
@@ -1459,7 +1459,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.3.0"
+            value: "0.4.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -1468,7 +1468,7 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
-        image: ghcr.io/tiphys/step:0.3.0
+        image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
             cpu: "1"
