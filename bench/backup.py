@@ -35,7 +35,7 @@ from backup_server import alone, lone_server
 from mysql_group import ROOT
 from restore import BUCKET, s3_environment, s3_server
 
-from steps.backups.dumps.server_schema import Selection
+from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.runbooks.backup.step import back_up

@@ -22,9 +22,9 @@ from pathlib import Path
 import click
 
 from steps.backups.comparison.checksums import MAX_ROWS, read_checksum
-from steps.backups.dumps.key_ranges import KeyRange
-from steps.backups.dumps.row_reader import SESSION_SQL
-from steps.backups.dumps.server_schema import Selection
+from steps.backups.dump_format.key_ranges import KeyRange
+from steps.backups.dump_format.row_reader import SESSION_SQL
+from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.topology import majority_topology, read_views
 from steps.core.log import Progress

@@ -29,9 +29,9 @@ from mysql_group import ROOT, Server
 from restore import s3_environment, s3_server, used
 
 from steps.backups.catalog.listing import finished_backups
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.s3.bucket import Bucket

@@ -38,7 +38,7 @@ from steps.clients.mysql.connection import query, session
 
 IMPORTS = """
 from steps.backups.encryption import Keyring
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.source import S3Source
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket
 """
@@ -55,7 +55,7 @@ bucket = Bucket.from_environment()
 atexit.register(lambda: print(time.process_time(), repr(open("/proc/self/status").read())))
 """
 BACKUP_IMPORTS = """
-from steps.backups.dumps.server_schema import Selection
+from steps.backups.dump_format.server_schema import Selection
 from steps.cluster.topology import Member, Topology
 from steps.runbooks.backup.step import back_up
 """

@@ -36,7 +36,7 @@ from steps.drills.report.result import Result, evaluate
 from steps.drills.run import Drill
 from steps.drills.workload.attempts import Outcome
 from steps.drills.workload.verification import verify
-from steps.runs.rollback.step import drill_undo
+from steps.orchestration.rollback.step import drill_undo
 from tiphys.local.process.launch import main_process
 from tiphys.local.process.processes import read_stat
 from tiphys.local.process.settings import NAMESPACE, Settings

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from eventsources.manifest import manifest
-from workflows.security import events_pod
+from workflows.building.security import events_pod
 
 NAME = "calendar"
 WEEKLY_GAME_DAY = "weekly-game-day"

@@ -11,7 +11,7 @@ from typing import Any
 
 from eventsources.manifest import manifest, source_patch
 from eventsources.runbooks import PORT, with_tls
-from workflows.security import events_pod
+from workflows.building.security import events_pod
 
 NAME = "github"
 OVERLAY = "github"

@@ -7,7 +7,7 @@ from typing import Any
 
 from eventsources.manifest import manifest, source_patch
 from eventsources.triggerable import Runbook, triggerable
-from workflows.security import events_pod
+from workflows.building.security import events_pod
 
 NAME = "runbooks"
 PORT = 12000

@@ -57,12 +57,18 @@ class Runbook:
     parameters: tuple[Parameter, ...]
 
 
+def __dir__() -> list[str]:
+    return [*globals(), "MANUAL_ONLY", "WITHHELD"]
+
+
 def __getattr__(name: str) -> Any:
     """Derive two lists on first use, because that builds every template.
 
     `MANUAL_ONLY` has the runbooks that appear in listings, but that external callers may not start. `WITHHELD` has the
     parameters of the other runbooks that only manual runs may set, by template.
     """
+    if name == "__all__":
+        return [each for each in __dir__() if not each.startswith("_")]
     if name == "MANUAL_ONLY":
         return frozenset(_listed()) - {runbook.name for runbook in triggerable()}
     if name == "WITHHELD":

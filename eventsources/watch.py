@@ -10,8 +10,8 @@ from __future__ import annotations
 from typing import Any
 
 from eventsources.manifest import manifest
-from steps.runs.inspection import triggers
-from workflows.security import events_pod
+from steps.orchestration.inspection import triggers
+from workflows.building.security import events_pod
 
 NAME = "watch"
 EVENT = "servers"

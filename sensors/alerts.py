@@ -16,10 +16,10 @@ from eventsources.triggerable import Runbook
 from sensors.probe import with_probe
 from sensors.runbooks import SERVICE_ACCOUNT, trigger
 from steps.core.declare import StepCommand
+from steps.orchestration.manifest import TEMPLATE_LABEL
 from steps.runbooks.dispatch_alerts import step as dispatch_alerts
 from steps.runbooks.dispatch_failure import step as dispatch_failure
-from steps.runs.manifest import TEMPLATE_LABEL
-from workflows.security import events_pod
+from workflows.building.security import events_pod
 
 FILTER = "reason = event.problem\nreturn event.body ~= nil\n"
 """Lua filter that accepts an event if the transform script has stored the run's parameters in `body`.

@@ -16,7 +16,7 @@ from eventsources.manifest import manifest
 from sensors.delivery import dead_letter, delivery
 from sensors.probe import with_probe
 from sensors.runbooks import SERVICE_ACCOUNT
-from workflows.security import events_pod
+from workflows.building.security import events_pod
 
 STARTS = {WEEKLY_GAME_DAY: "start-game-days"}
 """WorkflowTemplate name for each calendar event."""

@@ -16,7 +16,7 @@ from eventsources.triggerable import Runbook, triggerable
 from sensors import lua
 from sensors.probe import with_probe
 from sensors.runbooks import SERVICE_ACCOUNT, trigger
-from workflows.security import events_pod
+from workflows.building.security import events_pod
 
 __all__ = ["OVERLAY", "build", "sensor"]
 

@@ -1,11 +1,11 @@
-"""The part of each Sensor that answers the hourly check's test event (:mod:`steps.runs.inspection.triggers`)."""
+"""The part of each Sensor that answers the hourly check's test event (:mod:`steps.orchestration.inspection`)."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from eventsources import watch
-from steps.runs.inspection.triggers import CONFIG_MAP, EVENT, LABEL
+from steps.orchestration.inspection.triggers import CONFIG_MAP, EVENT, LABEL
 
 
 def with_probe(sensor: dict[str, Any]) -> dict[str, Any]:

@@ -18,7 +18,7 @@ from sensors.delivery import dead_letter, delivery
 from sensors.lua import environment, naming, script
 from sensors.probe import with_probe
 from steps.core.runbook import priority_of
-from workflows.security import events_pod
+from workflows.building.security import events_pod
 
 SERVICE_ACCOUNT = "tiphys-events"
 

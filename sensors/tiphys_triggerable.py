@@ -8,8 +8,8 @@ from __future__ import annotations
 from typing import Any
 
 from eventsources.triggerable import triggerable
+from steps.orchestration.incidents.start import REPORT
 from steps.runbooks.dispatch_alerts.rules import RULES, encode
-from steps.runs.incidents.start import REPORT
 
 NOT_MAPPABLE = frozenset({REPORT, "rebuild-member"})
 """Runbooks to which an alert cannot be mapped.

@@ -12,7 +12,7 @@ from steps.core.errors import BadParameters, Refused, StepError, Temporary, Time
 from steps.core.log import log, progress
 from steps.core.polling import poll
 from steps.core.runbook import BACKUP, EXCLUSIVE, NO_LOCK, REPAIR, Declaration
-from steps.runs.rollback.custom import hold_lock
+from steps.orchestration.rollback.custom import hold_lock
 
 __all__ = [
     "BACKUP",

@@ -94,11 +94,19 @@ class MovedModules(MetaPathFinder, Loader):
         loader.exec_module = exec_module  # type: ignore[method-assign]
 
     def exec_module(self, module: ModuleType) -> None:
-        """Add a `__getattr__` to a module, which resolves each moved name at its new location."""
+        """Make a module resolve each moved name at its new location, and list it for `dir` and `import *`."""
         old = module.__name__
         new = self.new_module(old)
 
+        def names() -> list[str]:
+            moved = [entry.partition(":")[2] for entry in self.table if entry.startswith(f"{old}:")]
+            inherited = dir(importlib.import_module(new)) if new else []
+            old_names = [name for name in [*moved, *inherited] if name.isidentifier() and not name.startswith("__")]
+            return sorted({*vars(module), *old_names})
+
         def find(name: str) -> Any:
+            if name == "__all__":
+                return [each for each in names() if not each.startswith("_")]
             module_name, _, new_name = self.table.get(f"{old}:{name}", new).partition(":")
             if not module_name or name.startswith("__"):
                 raise AttributeError(f"module {old!r} has no attribute {name!r}")
@@ -106,7 +114,7 @@ class MovedModules(MetaPathFinder, Loader):
             _warn(f"{old}.{name} has moved to {module_name}.{new_name or name}")
             return value
 
-        module.__getattr__ = find  # type: ignore[method-assign]
+        vars(module).update(__getattr__=find, __dir__=names)
 
     def get_code(self, name: str) -> CodeType | None:
         """Return the code of a moved module, so that `python -m OLD_NAME` runs it."""

@@ -101,7 +101,7 @@ class LazyGroup(click.Group):
     ) -> tuple[str | None, click.Command | None, list[str]]:
         """Find the command, or fail with a suggestion of similar names."""
         if args and args[0] not in COMMANDS and not args[0].startswith("-"):
-            from tiphys.runs.suggest import nearest
+            from tiphys.suggest import nearest
 
             folder = Path(__file__).parent.parent / "workflows"
             runbooks = [module.name.replace("_", "-") for module in pkgutil.iter_modules([str(folder)])]

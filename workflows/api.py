@@ -1,5 +1,5 @@
 """The public API for building WorkflowTemplates from steps. docs/python-api.md describes it."""
 
-from workflows.pack import call, container, runbook, workflow_parameters
+from workflows.building.pack import call, container, runbook, workflow_parameters
 
 __all__ = ["call", "container", "runbook", "workflow_parameters"]

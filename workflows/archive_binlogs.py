@@ -5,8 +5,8 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.archive_binlogs.step import archive_binlogs
-from workflows.pack import container, runbook, workflow_parameters
-from workflows.sizes import ARCHIVING
+from workflows.building.pack import container, runbook, workflow_parameters
+from workflows.building.sizes import ARCHIVING
 
 DESCRIPTION = """\
 Copies every transaction of a cluster to S3 within seconds, so that `restore` can recover to any point in time. It reads

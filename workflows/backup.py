@@ -6,9 +6,9 @@ from hera.workflows import Steps, WorkflowTemplate
 
 from steps.runbooks.backup.release import release_donor
 from steps.runbooks.backup.step import backup
-from workflows.overrides import AFTER_FAILURE
-from workflows.pack import call, container, runbook, workflow_parameters
-from workflows.sizes import MOVING
+from workflows.building.overrides import AFTER_FAILURE
+from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.sizes import MOVING
 
 DESCRIPTION = """\
 Backs up a cluster to S3: schemas, tables, views, stored programs and accounts, all from one consistent snapshot.

@@ -10,11 +10,11 @@ from __future__ import annotations
 from hera.workflows import Parameter, Step, Steps, Suspend, WorkflowTemplate
 from hera.workflows.models import Template
 
+from steps.orchestration.inspection.outputs import KEYS
 from steps.runbooks.check_all_clusters.step import check_all_clusters
-from steps.runs.inspection.outputs import KEYS
-from workflows import metrics
-from workflows.pack import container
-from workflows.scheduled import schedule_template
+from workflows.building import metrics
+from workflows.building.pack import container
+from workflows.building.scheduled import schedule_template
 
 _CLUSTERS = metrics.output("cluster-metrics")
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import CronWorkflow
 
-from workflows.scheduled import for_clusters
+from workflows.building.scheduled import for_clusters
 
 
 def build() -> CronWorkflow:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.dispatch_failure.step import dispatch_failure
-from workflows.dispatching import dispatcher
+from workflows.building.dispatching import dispatcher
 
 
 def build() -> WorkflowTemplate:

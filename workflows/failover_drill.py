@@ -5,7 +5,7 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.failover_drill.step import drill_measure, drill_preflight
-from workflows.drills import drill_template
+from workflows.building.drills import drill_template
 
 DESCRIPTION = """\
 Injects a fault into the primary of a cluster and measures the effect on clients. Test clients write through the Router

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hera.workflows import Steps, WorkflowTemplate
 
 from steps.runbooks.import_sql.step import import_sql
-from workflows.pack import call, container, runbook, workflow_parameters
-from workflows.sizes import MOVING
+from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.sizes import MOVING
 
 DESCRIPTION = """\
 Loads a SQL file from the bucket, such as the output of mysqldump, mariadb-dump or phpMyAdmin, into all members of a

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hera.workflows import CronWorkflow
 
 from steps.backups.status.max_age import BACKUP_DUE_HOURS, BACKUP_SCHEDULE
-from workflows.scheduled import for_clusters
+from workflows.building.scheduled import for_clusters
 
 
 def build() -> CronWorkflow:

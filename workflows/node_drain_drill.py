@@ -6,7 +6,7 @@ from hera.workflows import WorkflowTemplate
 from hera.workflows.models import Affinity, NodeAffinity, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 
 from steps.runbooks.node_drain_drill.step import drain_measure, drain_preflight
-from workflows.drills import drill_template
+from workflows.building.drills import drill_template
 
 DESCRIPTION = """\
 Drains the node of a cluster member like `kubectl drain`, and measures the effect on clients. It cordons the node,

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
+from steps.orchestration.notify.run import TEST_TEMPLATE
 from steps.runbooks.notify_test.step import notify_test
-from steps.runs.notify.run import TEST_TEMPLATE
-from workflows.notify import DEADLINE_SECONDS
-from workflows.pack import container, runbook
+from workflows.building.notify import DEADLINE_SECONDS
+from workflows.building.pack import container, runbook
 
 
 def build() -> WorkflowTemplate:

@@ -6,9 +6,9 @@ from hera.workflows import WorkflowTemplate
 
 from steps.core.runbook import declarations
 from steps.runbooks.reap.step import reap
-from workflows.pack import container
-from workflows.scheduled import schedule_template
-from workflows.sizes import READING
+from workflows.building.pack import container
+from workflows.building.scheduled import schedule_template
+from workflows.building.sizes import READING
 
 
 def build() -> WorkflowTemplate:

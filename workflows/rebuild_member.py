@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
+from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.rebuild_member.step import rebuild_member, rebuild_preflight
-from steps.runs.rollback.step import drill_undo
-from workflows.drills import approval_of, call_preflight
-from workflows.overrides import AFTER_FAILURE
-from workflows.pack import call, container, output_of, runbook, workflow_parameters
-from workflows.sizes import READING
+from workflows.building.drills import approval_of, call_preflight
+from workflows.building.overrides import AFTER_FAILURE
+from workflows.building.pack import call, container, output_of, runbook, workflow_parameters
+from workflows.building.sizes import READING
 
 DESCRIPTION = """\
 Deletes the volume claim and the pod of one secondary, so that the operator adds a new server with the group's data. The

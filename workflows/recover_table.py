@@ -6,9 +6,9 @@ from hera.workflows import Steps, WorkflowTemplate
 
 from steps.runbooks.recover_table.cleanup import recover_remove
 from steps.runbooks.recover_table.step import recover_preflight, recover_table
-from workflows.drills import approval_of, call_preflight
-from workflows.pack import call, container, output_of, runbook, workflow_parameters
-from workflows.sizes import MOVING, READING
+from workflows.building.drills import approval_of, call_preflight
+from workflows.building.pack import call, container, output_of, runbook, workflow_parameters
+from workflows.building.sizes import MOVING, READING
 
 DESCRIPTION = """\
 Recovers tables to a point in time while the cluster stays in use. It loads only the necessary tables of a backup into

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
+from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.repair_cluster.step import repair_cluster, repair_preflight
-from steps.runs.rollback.step import drill_undo
-from workflows.drills import approval_of, call_preflight
-from workflows.overrides import AFTER_FAILURE
-from workflows.pack import call, container, output_of, runbook, workflow_parameters
-from workflows.sizes import READING
+from workflows.building.drills import approval_of, call_preflight
+from workflows.building.overrides import AFTER_FAILURE
+from workflows.building.pack import call, container, output_of, runbook, workflow_parameters
+from workflows.building.sizes import READING
 
 DESCRIPTION = """\
 Restarts the group from the member that has the most transactions, or forces a quorum, and rejoins the other members. It

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
+from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.resize_storage.step import resize_storage
-from steps.runs.rollback.step import drill_undo
-from workflows.overrides import AFTER_FAILURE
-from workflows.pack import call, container, runbook, workflow_parameters
+from workflows.building.overrides import AFTER_FAILURE
+from workflows.building.pack import call, container, runbook, workflow_parameters
 
 DESCRIPTION = """\
 Grows the volume of every server. It also changes the StatefulSet's claim template and the cluster's spec, so that

@@ -11,9 +11,9 @@ from steps.runbooks.restore.clone_backup import clone_backup
 from steps.runbooks.restore.create_copy import create_copy
 from steps.runbooks.restore.find_backup import find_backup
 from steps.runbooks.restore.step import restore
-from workflows.forms import grouped
-from workflows.pack import call, container, runbook, workflow_parameters
-from workflows.sizes import MOVING, READING
+from workflows.building.forms import grouped
+from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.sizes import MOVING, READING
 
 DESCRIPTION = """\
 Restores a backup from S3 into an empty cluster or a new one (`create`). It can also restore selected schemas and tables

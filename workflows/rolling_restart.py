@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
+from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.rolling_restart.step import rolling_restart
-from steps.runs.rollback.step import drill_undo
-from workflows.pack import call, container, runbook, workflow_parameters
-from workflows.sizes import MEASURING
+from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.sizes import MEASURING
 
 DESCRIPTION = """\
 Restarts the servers of a cluster one at a time, starting with the secondaries. Another member then becomes the primary,

@@ -6,8 +6,8 @@ from hera.workflows import CronWorkflow
 from hera.workflows.models import TTLStrategy, WorkflowTemplateRef
 
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
-from steps.runs.schedules.idle import IDLE_LABEL, SCHEDULE
-from workflows.pack import LINE, TITLE
+from steps.orchestration.schedules.idle import IDLE_LABEL, SCHEDULE
+from workflows.building.pack import LINE, TITLE
 
 # In Argo Workflows 4.1, `cronworkflow.labels` has a single key, `json`, which holds the labels as bytes.
 # For how Argo builds `cronworkflow.labels`, see `expressionEnv` (workflow/cron) and `removeConflicts` (util/expand).

@@ -5,10 +5,10 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.schedule_binlogs.step import schedule_binlogs
-from workflows import metrics
-from workflows.pack import container
-from workflows.scheduled import schedule_template
-from workflows.sizes import READING
+from workflows.building import metrics
+from workflows.building.pack import container
+from workflows.building.scheduled import schedule_template
+from workflows.building.sizes import READING
 
 
 def build() -> WorkflowTemplate:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
+from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.set_config.runbook import RUNBOOK
 from steps.runbooks.set_config.step import set_config
-from steps.runs.rollback.step import drill_undo
-from workflows.pack import call, container, runbook, workflow_parameters
+from workflows.building.pack import call, container, runbook, workflow_parameters
 
 DESCRIPTION = """\
 Sets server variables on every member of a cluster, in its `spec.mycnf`, and in the ConfigMap that new pods read. The

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
+from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.set_resources.runbook import RUNBOOK
 from steps.runbooks.set_resources.step import set_resources
-from steps.runs.rollback.step import drill_undo
-from workflows.pack import call, container, runbook, workflow_parameters
-from workflows.sizes import MEASURING
+from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.sizes import MEASURING
 
 DESCRIPTION = """\
 Changes the CPU, the memory and the InnoDB buffer pool of every server. For new CPU or memory, the pods are replaced one

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.start_for_clusters.step import start_for_clusters
-from workflows.pack import container
-from workflows.scheduled import schedule_template
+from workflows.building.pack import container
+from workflows.building.scheduled import schedule_template
 
 
 def build() -> WorkflowTemplate:

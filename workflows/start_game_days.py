@@ -8,10 +8,10 @@ from __future__ import annotations
 from hera.workflows import Steps, WorkflowTemplate
 from hera.workflows.models import Parameter
 
+from steps.orchestration.schedules.start import GAME_DAY
 from steps.runbooks.start_for_clusters.step import start_for_clusters
-from steps.runs.schedules.start import GAME_DAY
-from workflows import metrics
-from workflows.pack import call, container, runbook
+from workflows.building import metrics
+from workflows.building.pack import call, container, runbook
 
 DESCRIPTION = """\
 Starts a `game-day` for every cluster with the label `tiphys.dev/game-day: on`, at most one a day. Its parameters come

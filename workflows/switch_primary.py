@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
+from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.switch_primary.step import switch_primary
-from steps.runs.rollback.step import drill_undo
-from workflows.overrides import AFTER_FAILURE
-from workflows.pack import call, container, runbook, workflow_parameters
-from workflows.sizes import MEASURING
+from workflows.building.overrides import AFTER_FAILURE
+from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.sizes import MEASURING
 
 DESCRIPTION = """\
 Makes another member the primary: the member named in `to`, or else the best candidate. No server stops, and running

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
+from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.undo_transaction.step import undo_preflight, undo_transaction
-from steps.runs.rollback.step import drill_undo
-from workflows.drills import approval_of, call_preflight, with_artifact_folder
-from workflows.overrides import AFTER_FAILURE
-from workflows.pack import call, container, runbook, workflow_parameters
-from workflows.sizes import MOVING
+from workflows.building.drills import approval_of, call_preflight, with_artifact_folder
+from workflows.building.overrides import AFTER_FAILURE
+from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.sizes import MOVING
 
 DESCRIPTION = """\
 Reverses the row changes of the transactions in `gtid` while clients keep writing. It reads the binlog archive or the

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
+from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.backup.step import backup
 from steps.runbooks.upgrade_cluster.runbook import RUNBOOK
 from steps.runbooks.upgrade_cluster.step import check_upgrade, upgrade_cluster
-from steps.runs.rollback.step import drill_undo
-from workflows.pack import call, container, runbook, workflow_parameters
-from workflows.sizes import MEASURING, MOVING
+from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.sizes import MEASURING, MOVING
 
 DESCRIPTION = """\
 Upgrades the servers and Routers of a cluster to another MySQL version, one at a time: Routers first, then secondaries,

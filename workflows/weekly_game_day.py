@@ -6,7 +6,7 @@ from hera.workflows import CronWorkflow
 from hera.workflows.models import ConfigMapKeySelector, Parameter, ValueFrom, WorkflowTemplateRef
 
 from steps.cluster.spec.innodbcluster import GAME_DAY_LABEL
-from workflows.pack import LINE, PART_OF, TITLE
+from workflows.building.pack import LINE, PART_OF, TITLE
 from workflows.start_game_days import SKIP
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from steps.backups.catalog.manifest import MANIFEST, Manifest
-from steps.backups.dumps.source import Source, read_all
-from steps.backups.dumps.source_settings import SourceSettings
+from steps.backups.dump_format.source import Source, read_all
+from steps.backups.dump_format.source_settings import SourceSettings
 from steps.backups.loading.settings_plan import unapplied_settings
 from steps.cluster.client import Kube
 from steps.cluster.policy.declared import with_declared

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Iterable
+from typing import Protocol, TypeVar
 
 import click
 
 from steps.core.declare import option
 from steps.core.errors import BadParameters
+from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME, Text
 
 workflow = option(
@@ -46,3 +48,43 @@ def accepted_findings(accept: str | None, acceptable: Collection[str]) -> list[s
     if unknown := [name for name in names if name not in acceptable]:
         raise BadParameters(f"accept: {', '.join(unknown)} cannot be accepted. Valid values: {', '.join(acceptable)}")
     return names
+
+
+Function = TypeVar("Function", bound=Callable[..., object])
+
+
+class Obstacle(Protocol):
+    """A finding that stops a change unless its name is in the `accept` parameter."""
+
+    @property
+    def name(self) -> str: ...
+    @property
+    def seen(self) -> str: ...
+    @property
+    def means(self) -> str: ...
+
+
+def findings_option(kind: Text, acceptable: Collection[str]) -> Callable[[Function], Function]:
+    """Declare `--accept`, which takes the names of findings."""
+    return option(
+        "--accept",
+        type=kind,
+        default=None,
+        help=f"Findings to ignore, separated by commas: {', '.join(acceptable)}. "
+        "Each finding explains its consequence.",
+    )
+
+
+def member_timeout_option(action: str = "shut down, start and catch up") -> Callable[[Function], Function]:
+    """Declare `--member-timeout-seconds` for a runbook that restarts servers."""
+    return option(
+        "--member-timeout-seconds",
+        type=click.IntRange(0, 7200),
+        default=0,
+        help=f"Timeout in seconds for one member to {action}. 0 means the pod's grace period plus 600 s.",
+    )
+
+
+def log_obstacles(obstacles: Iterable[Obstacle], accepted: Collection[str]) -> None:
+    for item in obstacles:
+        log("obstacle-found", name=item.name, seen=item.seen, means=item.means, accepted=item.name in accepted)

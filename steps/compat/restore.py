@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from steps.backups.dumps.ddl_reader import statements
-from steps.backups.dumps.metadata import RestorePlan
+from steps.backups.dump_format.ddl_reader import statements
+from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading.gtids import MAX_TRANSACTIONS
 from steps.backups.loading.objects import run_statements
 from steps.core.errors import StepError

@@ -9,6 +9,8 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
+from steps.core.errors import Refused
+
 
 def stop_on_sigterm() -> Callable[[], str]:
     """Catch SIGTERM, and return a function that gives the reason to stop, or "" if no signal has arrived.
@@ -38,3 +40,9 @@ def skip_collection_at_exit() -> None:
     closed explicitly.
     """
     atexit.register(gc.freeze)
+
+
+def refuse_if_stopped(stop_reason: Callable[[], str]) -> None:
+    """Raise Refused if the step has been asked to stop. Call this just before the first change."""
+    if reason := stop_reason():
+        raise Refused(f"Stopped before the first change: {reason}. Nothing was changed.")

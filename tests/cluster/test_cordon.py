@@ -16,8 +16,8 @@ from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.core.errors import Refused
 from steps.drills.faults.drain.fault import NAME, uncordon_all
+from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.reap.step import reap
-from steps.runs.rollback.step import drill_undo
 
 
 def note(workflow: str) -> cordon.Cordon:

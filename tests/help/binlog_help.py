@@ -18,7 +18,7 @@ from steps.backups.binlogs.members import read_logs
 from steps.backups.binlogs.replay.channel import executed
 from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
 from steps.backups.catalog.listing import read_catalog
-from steps.backups.dumps.server_schema import Selection
+from steps.backups.dump_format.server_schema import Selection
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet

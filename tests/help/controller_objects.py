@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from tiphys.install.kube import Kube
+from tiphys.clients.objects import Kube
 
 Object = dict[str, Any]
 MERGE = "application/merge-patch+json"

@@ -13,10 +13,10 @@ from click.testing import CliRunner
 from overlay_help import copy_with_few_workflows
 
 from tiphys.cli import cli
+from tiphys.clients.cluster import Address, Cluster
+from tiphys.clients.objects import Kube
+from tiphys.errors import Forbidden
 from tiphys.install import pack
-from tiphys.install.kube import Kube
-from tiphys.runs.api import Address, Cluster
-from tiphys.runs.errors import Forbidden
 
 Object = dict[str, Any]
 

@@ -11,10 +11,10 @@ from click.testing import CliRunner, Result
 from overlay_help import copy_with_few_workflows
 
 from tiphys.cli import cli
+from tiphys.clients.cluster import Address, Cluster
+from tiphys.clients.objects import Kube
 from tiphys.install import pack
-from tiphys.install.kube import Kube
 from tiphys.local.process.settings import Settings
-from tiphys.runs.api import Address, Cluster
 
 
 @pytest.fixture(scope="module")

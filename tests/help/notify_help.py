@@ -12,7 +12,7 @@ from typing import Any
 
 from http_help import Quiet, serving
 
-from steps.runs.notify.state import stamp
+from steps.orchestration.notify.state import stamp
 
 START = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)
 

@@ -8,9 +8,9 @@ from contextlib import contextmanager
 from backup_server import QUICK, alone, test_address, unique_cluster
 from mysql_group import ROOT, SETTINGS, Server, free_ports
 
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import Keyring
 from steps.backups.physical.donor_session import CLONE_LOCK
 from steps.backups.physical.protocol import START

@@ -14,7 +14,7 @@ import yaml
 from debian_programs import ProgramUnavailable, find_or_install
 
 from tiphys.monitoring.queries import LABELS
-from workflows.metrics import PREFIX
+from workflows.building.metrics import PREFIX
 
 RULES = Path(__file__).parents[2] / "manifests" / "examples" / "prometheus-rule.yaml"
 MINUTE, HOUR, DAY = 60, 3600, 86400

@@ -8,7 +8,7 @@ from binlog_help import Archived, sql
 from mysql_group import ROOT, as_new
 from server_fixtures import new_bucket
 
-from steps.backups.dumps.source_settings import LIMITS, RESULTS
+from steps.backups.dump_format.source_settings import LIMITS, RESULTS
 from steps.backups.loading.rows import Target
 from steps.backups.recovery.run import recover
 

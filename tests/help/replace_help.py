@@ -15,9 +15,9 @@ from backup_server import alone
 from killing import Killed
 from mysql_group import ROOT
 
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.source import FolderSource, S3Source, read_all
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import FolderSource, S3Source, read_all
 from steps.clients.mysql import driver
 from steps.clients.mysql.connection import query, quoted
 from steps.clients.s3.bucket import Bucket

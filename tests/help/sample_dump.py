@@ -15,8 +15,8 @@ from killing import Killed
 from mysql_group import MEMBER, ROOT
 
 from steps.backups.catalog.manifest import File, Manifest
-from steps.backups.dumps import layout
-from steps.backups.dumps.source import FolderSource, Stream
+from steps.backups.dump_format import layout
+from steps.backups.dump_format.source import FolderSource, Stream
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query
 from steps.runbooks.restore.step import RestoreOutputs, restore_from

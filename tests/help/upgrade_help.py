@@ -12,11 +12,11 @@ from group_kubelet import Kubelet
 from mysql_group import Server
 from waiting import eventually
 
-from steps.cluster.changes import restart
-from steps.cluster.changes.restart_plan import SERVER_CONTAINER
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.operator.images import STRATEGY_ANNOTATION, tags, template_tag
+from steps.cluster.restarts import restart
+from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
 from steps.cluster.topology import read_topology
 from steps.runbooks.upgrade_cluster.step import UpgradeClusterOutputs, upgrade_cluster
 

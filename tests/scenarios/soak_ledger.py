@@ -14,7 +14,7 @@ from platform_run import wait_for
 from replace_help import drop_schemas
 from shop_clients import CLIENTS, ShopClients
 
-from steps.backups.dumps.metadata import read_plan
+from steps.backups.dump_format.metadata import read_plan
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.backups.physical.stored import PhysicalBackup

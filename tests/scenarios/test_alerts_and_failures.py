@@ -17,9 +17,9 @@ from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.record import SEEN_PRIMARY
 from steps.cluster.topology import Member
+from steps.orchestration.incidents.start import read_incident
+from steps.orchestration.incidents.targets import INCIDENTS_LABEL
 from steps.runbooks.dispatch_failure.step import STABLE, TOGETHER
-from steps.runs.incidents.start import read_incident
-from steps.runs.incidents.targets import INCIDENTS_LABEL
 
 pytestmark = pytest.mark.soak
 

@@ -28,16 +28,16 @@ from soak_ledger import STOCK_TABLES, Ledger, check_dump, check_physical, is_who
 from soak_runs import Timeline
 
 from steps.backups.catalog.listing import finished_backups, read_catalog
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.metadata import read_plan
+from steps.backups.dump_format.source import S3Source
 from steps.backups.physical.stored import PhysicalBackup
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.locks import cluster_lock, journal
 from steps.core.errors import StepError
 from steps.core.polling import poll
-from tiphys.runs.api import Address, Cluster
-from tiphys.runs.s3 import bucket_of
+from tiphys.clients.cluster import Address, Cluster
+from tiphys.clients.s3 import bucket_of
 
 SEEDS = [int(seed) for seed in os.environ.get("TIPHYS_SOAK_SEEDS", "1,2,3,4,5").replace(",", " ").split()]
 RUNS = int(os.environ.get("TIPHYS_SOAK_RUNS", "40"))

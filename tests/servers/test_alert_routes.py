@@ -11,8 +11,8 @@ from alerts_help import alertmanager_with, run_for_payload
 from notify_help import receiving
 from waiting import eventually
 
+from steps.orchestration.manifest import arguments_of
 from steps.runbooks.dispatch_alerts.payload import parse_alerts
-from steps.runs.manifest import arguments_of
 
 OURS = {"namespace": "tiphys", "severity": "critical"}
 ALERTS = {

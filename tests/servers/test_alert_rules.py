@@ -16,9 +16,9 @@ import pytest
 from promtool_help import DAY, END, HOUR, MINUTE, Controller, Promtool, promtool, rendered_rules
 
 from steps.backups.status.backups import backup_status, judge_backups
-from steps.runs.inspection.outputs import cluster_metrics
+from steps.orchestration.inspection.outputs import cluster_metrics
 from tiphys.monitoring.dashboard import PANELS, dashboard
-from workflows.metrics import METRICS
+from workflows.building.metrics import METRICS
 
 __all__ = ["promtool"]
 

@@ -17,15 +17,15 @@ from steps.cluster.locks.hold import hold_lock
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import BadParameters, Temporary
+from steps.orchestration.incidents import start as incidents
+from steps.orchestration.incidents.new_primary import notice_new_primary
+from steps.orchestration.incidents.start import INCIDENTS, Incident
+from steps.orchestration.manifest import arguments_of
 from steps.runbooks.dispatch_alerts.step import dispatch_alerts
 from steps.runbooks.dispatch_failure.step import dispatch_failure
-from steps.runs.incidents import start as incidents
-from steps.runs.incidents.new_primary import notice_new_primary
-from steps.runs.incidents.start import INCIDENTS, Incident
-from steps.runs.manifest import arguments_of
-from tiphys.install import check_alerts
-from tiphys.install.kube import Kube as ToolKube
-from tiphys.runs.api import Address, Cluster
+from tiphys.clients.cluster import Address, Cluster
+from tiphys.clients.objects import Kube as ToolKube
+from tiphys.doctor import check_alerts
 
 ARGO = "argoproj.io/v1alpha1"
 ON = {"tiphys.dev/incidents": "on"}

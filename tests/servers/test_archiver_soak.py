@@ -25,7 +25,7 @@ from waiting import eventually
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.archive.piece_file import open_file
 from steps.backups.binlogs.replay.plan import RecoveryTarget
-from steps.backups.dumps.server_schema import Selection
+from steps.backups.dump_format.server_schema import Selection
 from steps.backups.recovery.target import find_plan
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet

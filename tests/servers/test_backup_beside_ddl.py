@@ -14,12 +14,12 @@ from platform_help import own_subnet
 from recovery_help import empty
 from waiting import eventually
 
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import S3Source
 from steps.backups.dumping import primary_lock, watchdog, workers
 from steps.backups.dumping.snapshot import take_snapshot
 from steps.backups.dumping.watchdog import SnapshotLost
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.source import S3Source
 from steps.backups.encryption import Keyring
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target

@@ -21,10 +21,10 @@ from mysql_group import MEMBER, ROOT, Server
 from sample_dump import SAMPLE_DUMP
 
 from steps.backups.catalog.manifest import MANIFEST, Manifest
-from steps.backups.dumps import ddl_writer, layout
-from steps.backups.dumps.layout import backup_prefix, chunk_length
-from steps.backups.dumps.reread import reread_chunk
-from steps.backups.dumps.server_schema import Selection
+from steps.backups.dump_format import ddl_writer, layout
+from steps.backups.dump_format.layout import backup_prefix, chunk_length
+from steps.backups.dump_format.reread import reread_chunk
+from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import query, quoted
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.topology import majority_topology, read_views

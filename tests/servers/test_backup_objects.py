@@ -11,9 +11,9 @@ from backup_server import STANDALONE, alone
 from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from mysql_group import ROOT, Server
 
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, quoted, session

@@ -24,9 +24,9 @@ from random_table_setup import (
 from random_tables import INTEGERS, Table, numbered, quoted
 
 from steps.backups.catalog.manifest import Manifest
-from steps.backups.dumps.layout import backup_prefix, escape
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import backup_prefix, escape
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session

@@ -20,10 +20,10 @@ from server_state import as_restored, differences, read_state
 
 from steps.backups.comparison.definitions import compare_definitions
 from steps.backups.comparison.inventory import compare_accounts
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.metadata import read_plan
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, query, session

@@ -28,14 +28,14 @@ from waiting import eventually
 
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dump_format import layout
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.reread import reread_chunk
+from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dumping import dump, watchdog
 from steps.backups.dumping import snapshot as dump_snapshot
 from steps.backups.dumping.memory import FIXED_MIB
 from steps.backups.dumping.snapshot import take_snapshot
-from steps.backups.dumps import layout
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.reread import reread_chunk
-from steps.backups.dumps.server_schema import Selection
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
@@ -265,7 +265,7 @@ import json, re, sys
 from pathlib import Path
 sys.path.insert(0, {folder!r})
 from steps.runbooks.backup.step import back_up
-from steps.backups.dumps.server_schema import Selection
+from steps.backups.dump_format.server_schema import Selection
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 import kubernetes.client, kubernetes.dynamic

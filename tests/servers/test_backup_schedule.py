@@ -23,15 +23,15 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import BadParameters, Temporary
-from steps.runbooks.start_for_clusters import step as schedule
-from steps.runbooks.start_for_clusters.step import age_problem, start_for_clusters
-from steps.runs.schedules.start import (
+from steps.orchestration.schedules.start import (
     SCHEDULED_TIME,
     ScheduleProblem,
     annotated_parameters,
     new_workflow,
     scheduled_day,
 )
+from steps.runbooks.start_for_clusters import step as schedule
+from steps.runbooks.start_for_clusters.step import age_problem, start_for_clusters
 from tiphys import rendering
 from tiphys.rendering import not_honoured
 

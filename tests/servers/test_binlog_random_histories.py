@@ -19,7 +19,7 @@ from random_histories import EXCLUDES, RandomHistory
 from recovery_help import empty, recover_into
 from server_state import GRANT_TABLES, differences, quote, read_state
 
-from steps.backups.dumps.server_schema import Selection
+from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 

@@ -21,9 +21,9 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Temporary
+from steps.orchestration.schedules.start import ScheduleProblem
 from steps.runbooks.archive_binlogs.history import history_of
 from steps.runbooks.schedule_binlogs.step import reconcile
-from steps.runs.schedules.start import ScheduleProblem
 from workflows import archive_binlogs, backup
 
 

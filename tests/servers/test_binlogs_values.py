@@ -24,7 +24,7 @@ from tiphys.binlogs.charsets import decode_text
 from tiphys.binlogs.filters import ChangeFilter
 from tiphys.binlogs.reading import ArchiveReader
 from tiphys.binlogs.row_search import RowSearch
-from tiphys.runs.api import Cluster, address
+from tiphys.clients.cluster import Cluster, address
 
 EXAMPLES = int(os.environ.get("TIPHYS_EXAMPLES", "300"))
 COLLATIONS = "SELECT character_set_name, collation_name, id FROM information_schema.collations WHERE id <> 63"

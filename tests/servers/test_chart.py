@@ -13,9 +13,9 @@ from apiserver_help import ApiServer
 from helm_help import CHART, Helm, Object, Objects, by_name, helm, of_kind, parse
 
 from steps.cluster.policy.declaration import Declaration, parse_declaration
+from tiphys.clients.cluster import Address, Cluster
+from tiphys.clients.secret_names import secret_name
 from tiphys.install import artifacts, credentials, images, instance, kustomize, pack
-from tiphys.runs.api import Address, Cluster
-from tiphys.runs.secret_names import secret_name
 
 __all__ = ["helm"]
 

@@ -33,8 +33,8 @@ from steps.cluster.client import Kube
 from steps.cluster.health import read_facts, servers
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, health
 from steps.cluster.locks import cluster_lock, multi_primary
-from steps.runs.inspection import judge
-from steps.runs.inspection.examine import inspect_cluster
+from steps.orchestration.inspection import judge
+from steps.orchestration.inspection.examine import inspect_cluster
 
 NET = own_subnet(89)
 ADDRESSES = {f"demo-{number}": f"{NET}.{41 + number}" for number in range(3)}

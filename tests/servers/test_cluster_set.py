@@ -12,22 +12,22 @@ from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding import recipient
 from steps.clients.mysql.connection import session
-from steps.cluster.changes.set_primary import require_settled
 from steps.cluster.cluster_set import ClusterSet, read_cluster_set, require_writable
 from steps.cluster.health.read_facts import read_facts
 from steps.cluster.operator.accounts import foreign_accounts
 from steps.cluster.operator.names import METADATA
+from steps.cluster.restarts.set_primary import require_settled
 from steps.cluster.topology import read_topology
 from steps.cluster.waiting import read_settled_cluster
 from steps.core.errors import Refused, StepError, Temporary
 from steps.drills import guards
 from steps.drills.faults.registry import FAULTS
+from steps.orchestration.inspection.judge import judge_facts
 from steps.runbooks.archive_binlogs import step as archive_step
 from steps.runbooks.load_sample_data.step import load_sample_data
 from steps.runbooks.rolling_restart.step import refusals as restart_refusals
 from steps.runbooks.set_config.step import set_config
 from steps.runbooks.set_topology.step import set_topology
-from steps.runs.inspection.judge import judge_facts
 
 ACTION = "'mysql_disable_super_read_only_if_primary', 'AFTER_PRIMARY_ELECTION'"
 REPLICA = "demo is a read-only replica cluster of a ClusterSet whose primary cluster is east"

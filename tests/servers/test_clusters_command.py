@@ -13,8 +13,8 @@ from steps.backups.binlogs.archive.documents import Gap
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from tiphys.cli import cli
-from tiphys.runs.api import Cluster
-from tiphys.runs.errors import Forbidden
+from tiphys.clients.cluster import Cluster
+from tiphys.errors import Forbidden
 
 NOW = datetime.now(UTC)
 

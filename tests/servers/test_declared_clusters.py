@@ -18,6 +18,7 @@ from steps.core.errors import FoundCritical, Refused
 from steps.drills import guards
 from steps.drills.faults.registry import get_fault
 from steps.drills.workload.app_endpoint import find_app_endpoint
+from steps.orchestration.schedules.start import ScheduleProblem
 from steps.runbooks.archive_binlogs.step import _ClusterWatch
 from steps.runbooks.check_all_clusters.step import check_all_clusters
 from steps.runbooks.game_day import steady_state
@@ -25,7 +26,6 @@ from steps.runbooks.game_day.preflight import game_day_preflight
 from steps.runbooks.prune_backups.step import prune_backups
 from steps.runbooks.schedule_binlogs.step import reconcile
 from steps.runbooks.start_for_clusters.step import start_for_clusters
-from steps.runs.schedules.start import ScheduleProblem
 
 
 @pytest.fixture

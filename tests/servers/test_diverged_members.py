@@ -24,10 +24,10 @@ from steps.drills.guards import read_facts, refusals
 from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.verification import verify
 from steps.drills.workload.write_clients import ClientHistory, ClientRecord
+from steps.orchestration.inspection.examine import examine
+from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.backup.step import backup
 from steps.runbooks.reap.step import reap
-from steps.runs.inspection.examine import examine
-from steps.runs.rollback.step import drill_undo
 
 pytestmark = pytest.mark.timeout(900)
 PODS = ["demo-0", "demo-1", "demo-2"]

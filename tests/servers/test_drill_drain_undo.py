@@ -282,7 +282,7 @@ import os, signal, sys
 from steps.cluster.client import Kube, connect
 from steps.clients.kube.cordon import Cordon, cordon
 from steps.cluster.locks import cluster_lock
-from steps.runs.rollback import step as undo
+from steps.orchestration.rollback import step as undo
 real, writes = Kube.patch, []
 def patch(self, *arguments, **named):
     writes.append(1)

@@ -12,8 +12,8 @@ from steps.clients.kube import cordon
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
 from steps.core.errors import BadParameters, StepError
+from steps.orchestration.rollback import step as undo
 from steps.runbooks.reap.step import reap
-from steps.runs.rollback import step as undo
 
 
 def make_cluster(kube: Kube, name: str) -> None:

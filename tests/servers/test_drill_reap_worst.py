@@ -19,7 +19,7 @@ from steps.core.errors import Temporary
 from steps.core.polling import Clock, use_clock
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.registry import FAULTS
-from steps.runs.rollback import step as undo
+from steps.orchestration.rollback import step as undo
 
 
 class CallbackFault(Fault):

@@ -11,10 +11,10 @@ from mysql_group import REPLICATION, ROOT
 
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.comparison.inventory import compare_accounts
-from steps.backups.dumps import server_schema
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format import server_schema
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.metadata import read_plan
+from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding import recipient

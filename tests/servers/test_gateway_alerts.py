@@ -10,8 +10,8 @@ from waiting import eventually
 from eventsources import runbooks, watch
 from sensors import alerts as sensor
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.orchestration.manifest import arguments_of
 from steps.runbooks.dispatch_alerts.step import dispatch_alerts as dispatch
-from steps.runs.manifest import arguments_of
 from workflows import dispatch_alerts, dispatch_failure
 
 

@@ -18,8 +18,9 @@ from local_install_help import small_pack as small_pack  # Imported as a pytest 
 
 from steps.clients.kube.workflows import INSTANCE_LABEL
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
-from tiphys.install import argo_config, check_argo, check_controllers, instance, pack, upstream
-from tiphys.runs.errors import Forbidden
+from tiphys.doctor import argo_config, check_argo, check_controllers
+from tiphys.errors import Forbidden
+from tiphys.install import instance, pack, upstream
 
 ROOT = Path(__file__).parents[2]
 

@@ -13,24 +13,15 @@ from local_install_help import kube as kube  # Imported as a pytest fixture.
 from local_install_help import settings as settings  # Imported as a pytest fixture.
 from s3_real import own_s3
 
-from tiphys.install import (
-    check_argo,
-    check_cluster,
-    check_controllers,
-    check_events,
-    check_images,
-    check_s3,
-    pack,
-    ready,
-    upstream,
-)
+from tiphys.clients.cluster import Address, Cluster
+from tiphys.clients.objects import Kube
+from tiphys.doctor import check_argo, check_cluster, check_controllers, check_events, check_images, check_s3
+from tiphys.doctor.findings import Finding
+from tiphys.errors import Forbidden
+from tiphys.install import pack, ready, upstream
 from tiphys.install.credentials import S3
-from tiphys.install.findings import Finding
-from tiphys.install.kube import Kube
 from tiphys.local.process.settings import Settings
 from tiphys.runs import undelivered
-from tiphys.runs.api import Address, Cluster
-from tiphys.runs.errors import Forbidden
 
 
 @pytest.fixture

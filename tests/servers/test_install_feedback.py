@@ -11,9 +11,10 @@ import pytest
 from install_help import ARGO, MERGE, connect, named, tiphys, versions
 
 from steps.core import polling
-from tiphys.install import check_step_image, next_steps, ready
-from tiphys.install.findings import Finding
-from tiphys.install.kube import Kube
+from tiphys.clients.objects import Kube
+from tiphys.doctor import check_step_image
+from tiphys.doctor.findings import Finding
+from tiphys.install import next_steps, ready
 
 IMAGE = check_step_image.StepImage("registry.example.com/step:0.2.0", "0.2.0", ("registry",))
 BACK_OFF = {"waiting": {"reason": "ImagePullBackOff", "message": "Back-off"}}

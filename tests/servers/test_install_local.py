@@ -12,8 +12,8 @@ from local_install_help import kube as kube  # Imported as a pytest fixture.
 from local_install_help import settings as settings  # Imported as a pytest fixture.
 from local_install_help import small_pack as small_pack  # Imported as a pytest fixture.
 
+from tiphys.clients.objects import Kube
 from tiphys.install import applyset, pack
-from tiphys.install.kube import Kube
 from tiphys.install.plan import members
 from tiphys.local.process.settings import Settings
 

@@ -9,9 +9,10 @@ import yaml
 from apiserver_help import ApiServer
 from install_help import ARGO, Object, connect, install, named, small_pack, tiphys
 
-from tiphys.install import bus, doctor
-from tiphys.install.findings import ERROR, Finding
-from tiphys.install.kube import Kube
+from tiphys.clients.objects import Kube
+from tiphys.doctor import run as doctor
+from tiphys.doctor.findings import ERROR, Finding
+from tiphys.install import bus
 
 __all__ = ["small_pack"]
 

@@ -11,12 +11,12 @@ import yaml
 from apiserver_help import needs_kubectl
 from overlay_help import MANIFESTS, named
 
+from tiphys.clients.cluster import Address, Cluster
+from tiphys.clients.objects import Kube
 from tiphys.install import applyset, artifacts, kustomize, parts
-from tiphys.install.kube import Kube
 from tiphys.install.plan import make_plan
 from tiphys.local.api.client import Kube as LocalKube
 from tiphys.local.platform import manifests
-from tiphys.runs.api import Address, Cluster
 
 SETTINGS = yaml.safe_load((MANIFESTS / "base/settings.yaml").read_text())
 RELEASED_SETTINGS = {**SETTINGS, "data": {**SETTINGS["data"], "drills": "on"}}

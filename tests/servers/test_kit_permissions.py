@@ -29,12 +29,12 @@ from steps.core.errors import Refused
 from steps.drills.faults.drain.fault import NAME, DrainNode
 from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
 from steps.drills.faults.drain.permissions import CordonNotRemoved
+from steps.orchestration.rollback import step as undo
+from steps.orchestration.schedules.idle import IDLE_LABEL, SCHEDULE
+from steps.orchestration.schedules.start import ScheduleProblem
 from steps.runbooks.reap.step import reap
 from steps.runbooks.schedule_binlogs.step import reconcile
 from steps.runbooks.switch_primary.step import node_problem
-from steps.runs.rollback import step as undo
-from steps.runs.schedules.idle import IDLE_LABEL, SCHEDULE
-from steps.runs.schedules.start import ScheduleProblem
 from tiphys.install import parts
 from workflows import archive_binlogs, schedule_binlogs
 

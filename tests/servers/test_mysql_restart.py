@@ -13,12 +13,12 @@ from mysql_group import ROOT, Server
 from waiting import eventually
 
 from steps.clients.mysql.connection import close, query
-from steps.cluster.changes import rejoin
-from steps.cluster.changes import restart as core
-from steps.cluster.changes.restart import MemberNotRejoined, RestartEvent, identities, restart
-from steps.cluster.changes.restart_plan import Method, RestartOptions, server_instance
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
+from steps.cluster.restarts import rejoin
+from steps.cluster.restarts import restart as core
+from steps.cluster.restarts.restart import MemberNotRejoined, RestartEvent, identities, restart
+from steps.cluster.restarts.restart_plan import Method, RestartOptions, server_instance
 from steps.cluster.topology import read_topology
 from steps.cluster.waiting import read_cluster
 from steps.core.errors import Refused, StepError, VerdictAborted

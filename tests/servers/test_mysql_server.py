@@ -18,10 +18,10 @@ from steps.cluster.topology import QUEUES_SQL, Topology, executed_gtids, majorit
 from steps.cluster.write_check import prove_write
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import Progress
+from steps.orchestration.inspection.judge import judge_facts
 from steps.runbooks.load_sample_data.data import BLOCK_ROWS, TABLES, plan_blocks
 from steps.runbooks.load_sample_data.load import DataSet, create_schema, inspect_schema, load
 from steps.runbooks.load_sample_data.step import LoadSampleDataOutputs, fill
-from steps.runs.inspection.judge import judge_facts
 
 ADDRESS = MEMBER
 UNUSED_ADDRESS = "127.87.254.254"

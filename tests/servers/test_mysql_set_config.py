@@ -14,17 +14,17 @@ from mysql_group import SETTINGS, Server
 from waiting import eventually
 
 from steps.clients.mysql.connection import close, query
-from steps.cluster.changes import down_members
 from steps.cluster.client import Kube
 from steps.cluster.config.stored import EXTRA_KEY, StoredConfig, read
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.waiting_rollback import after_rebuild
+from steps.cluster.restarts import down_members
 from steps.cluster.topology import read_topology
 from steps.core.errors import BadParameters, Refused, StepError
+from steps.orchestration.rollback import step as undo
 from steps.runbooks.set_config import step
 from steps.runbooks.set_config.apply import SettingRejected
 from steps.runbooks.set_config.step import SetConfigOutputs, set_config
-from steps.runs.rollback import step as undo
 
 RUN = "set-config-1"
 MYCNF = "# the shop's\n[mysqld]\nlong_query_time = 10\n"

@@ -11,14 +11,14 @@ from upgrade_help import RUN, Platform, assert_settled, containers, pod_uids, up
 from upgrade_help import platform as platform  # Imported as a pytest fixture.
 from waiting import eventually
 
-from steps.cluster.changes import down_members
-from steps.cluster.changes.restart_plan import SERVER_CONTAINER
 from steps.cluster.locks import cluster_lock
 from steps.cluster.operator.images import pause_updates, tags, updates_paused
+from steps.cluster.restarts import down_members
+from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
 from steps.core.errors import Refused, StepError
+from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.upgrade_cluster.rollback import NAME, ROLLBACK_FAILED, set_version, try_rollback
 from steps.runbooks.upgrade_cluster.step import CheckUpgradeOutputs, check_upgrade
-from steps.runs.rollback.step import drill_undo
 
 pytestmark = pytest.mark.timeout(900)
 

@@ -8,11 +8,11 @@ from notify_help import receiving, secret, workflow
 from waiting import eventually
 
 from steps.core.errors import StepError
+from steps.orchestration.notify import delivery, state, sweep
+from steps.orchestration.notify.step import STATUS_VARIABLE, notify
 from steps.runbooks.notify_test.step import notify_test
 from steps.runbooks.reap import step as reaping
 from steps.runbooks.reap.step import reap
-from steps.runs.notify import delivery, state, sweep
-from steps.runs.notify.step import STATUS_VARIABLE, notify
 
 FAILED = "backup on demo failed"
 

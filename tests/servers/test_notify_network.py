@@ -15,13 +15,13 @@ from http_help import Quiet
 from notify_help import receiving, secret
 
 from steps.core.errors import StepError
+from steps.orchestration.notify import state
+from steps.orchestration.notify.message import Message
+from steps.orchestration.notify.network import applied
+from steps.orchestration.notify.senders import NotSent, sender_for
+from steps.orchestration.notify.settings import Network
 from steps.runbooks.notify_test.step import notify_test
 from steps.runbooks.reap.step import reap
-from steps.runs.notify import state
-from steps.runs.notify.message import Message
-from steps.runs.notify.network import applied
-from steps.runs.notify.senders import NotSent, sender_for
-from steps.runs.notify.settings import Network
 
 MESSAGE = Message("key", "failure", "Title", "CERTIFICATE_VERIFY_FAILED error=404", "2026-11-21T12:00:00Z", "db")
 

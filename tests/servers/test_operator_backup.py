@@ -21,11 +21,11 @@ from waiting import eventually
 from steps.backups.catalog.foreign_dumps import find_foreign, is_foreign, log_disabled_events
 from steps.backups.catalog.listing import find_backup
 from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dump_format import layout
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import FolderSource
 from steps.backups.dumping.watchdog import SnapshotLost
-from steps.backups.dumps import layout
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.source import FolderSource
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.kube.errors import NotFound

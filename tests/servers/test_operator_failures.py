@@ -10,7 +10,7 @@ from server_fixtures import cleared_bucket as cleared_bucket  # Imported as a py
 
 from steps.backups.catalog.listing import OPERATOR_REQUESTS, read_catalog
 from steps.backups.catalog.manifest import MANIFEST
-from steps.backups.dumps.layout import DONE, InvalidDump, backup_prefix
+from steps.backups.dump_format.layout import DONE, InvalidDump, backup_prefix
 from steps.clients.kube.errors import NotFound
 from steps.clients.s3.settings import Settings
 from steps.cluster.operator import mysqlbackup

@@ -12,9 +12,9 @@ import zstandard
 from sample_dump import SAMPLE_DUMP
 
 from steps.backups.catalog.manifest import MANIFEST, Manifest
-from steps.backups.dumps.layout import DONE, INSTANCE, backup_prefix, parse_chunk_name
-from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.source import FolderSource, S3Source
+from steps.backups.dump_format.layout import DONE, INSTANCE, backup_prefix, parse_chunk_name
+from steps.backups.dump_format.metadata import read_plan
+from steps.backups.dump_format.source import FolderSource, S3Source
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError
 from steps.runbooks.backup.operator.manifest import Origin, read_back, write_manifest

@@ -33,7 +33,7 @@ from waiting import eventually
 
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.manifest import MANIFEST, NotADump
-from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.encryption import MAGIC
 from steps.backups.physical import monitor, playback, protocol
 from steps.backups.physical.donor import serve

@@ -22,7 +22,7 @@ from steps.clients.mysql.binlog.stream import SourceLost, follow
 from steps.clients.mysql.connection import query
 from steps.cluster.client import Kube
 from steps.core.errors import StepError
-from steps.runs.inspection.examine import examine
+from steps.orchestration.inspection.examine import examine
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
 INSIDE = "TIPHYS_TEST_MOUNT_NAMESPACE"

@@ -16,7 +16,8 @@ from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.spec.source import SourceSpec
 from steps.runbooks.deploy_cluster.step import create_or_update
 from steps.runbooks.restore import create_copy
-from tiphys.install import check_step_image, pack
+from tiphys.doctor import check_step_image
+from tiphys.install import pack
 from tiphys.local.innodbcluster.spec import merged
 
 

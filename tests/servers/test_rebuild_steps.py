@@ -21,12 +21,12 @@ from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.operator import cloned_servers
 from steps.core.errors import Refused, StepError, TimedOut, VerdictFail
+from steps.orchestration.inspection.examine import examine
+from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.reap.step import reap
 from steps.runbooks.rebuild_member import survey, volume
 from steps.runbooks.rebuild_member.step import rebuild_member, rebuild_preflight
 from steps.runbooks.scale_cluster import step as scale_step
-from steps.runs.inspection.examine import examine
-from steps.runs.rollback.step import drill_undo
 
 __all__ = ["shop"]
 pytestmark = pytest.mark.timeout(900)

@@ -18,10 +18,10 @@ from replace_help import at, definitions, die, leftovers
 from steps.backups.binlogs.impact.partial import narrowed
 from steps.backups.catalog.leases import active_leases
 from steps.backups.catalog.listing import read_catalog
-from steps.backups.dumps import ddl_writer
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format import ddl_writer
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.metadata import read_plan
+from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import VARIABLES
 from steps.backups.loading.rows import Target
 from steps.backups.scratch.load import load_part

@@ -28,9 +28,9 @@ from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.cluster.topology import read_topology
 from steps.core.errors import BadParameters, Refused, TimedOut
+from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.repair_cluster.archive import read_archived
 from steps.runbooks.repair_cluster.step import repair_cluster, repair_preflight
-from steps.runs.rollback.step import drill_undo
 
 pytestmark = pytest.mark.timeout(1200)
 NO_DECISIONS = {"accept": None, "winner": None, "fenced": None}

@@ -19,10 +19,10 @@ from steps.cluster.locks import cluster_lock
 from steps.cluster.operator.data_volumes import size_in_spec, size_request, spec_with_size
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Refused, StepError, TimedOut
+from steps.orchestration.rollback.step import roll_back
 from steps.runbooks.resize_storage import growth, step
 from steps.runbooks.resize_storage.sizes import plain_size
 from steps.runbooks.resize_storage.stateful_set import saved_name, template_size
-from steps.runs.rollback.step import roll_back
 from tiphys.local.api.client import Kube as LocalKube
 from tiphys.local.innodbcluster.spec import parse
 from tiphys.local.operator.ensure import ensure_objects

@@ -15,8 +15,8 @@ from platform_help import own_subnet
 from replace_help import die_at
 from sample_dump import SAMPLE_DUMP, SUMS, BreakingSource, assert_restored, phase
 
-from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.source import FolderSource
+from steps.backups.dump_format.metadata import read_plan
+from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading import gtids as load_gtids
 from steps.backups.loading import indexes as load_indexes
 from steps.backups.loading import objects as load_objects

@@ -7,7 +7,7 @@ import json
 import pytest
 from sample_dump import SAMPLE_DUMP
 
-from steps.backups.dumps.layout import INSTANCE, backup_prefix
+from steps.backups.dump_format.layout import INSTANCE, backup_prefix
 from steps.backups.loading import cloning
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client

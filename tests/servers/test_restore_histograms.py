@@ -7,10 +7,10 @@ import json
 from mysql_group import ROOT
 
 from steps.backups.binlogs.replay.channel import executed
-from steps.backups.dumps.histograms import read_histograms
-from steps.backups.dumps.layout import Histogram, backup_prefix
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.histograms import read_histograms
+from steps.backups.dump_format.layout import Histogram, backup_prefix
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session

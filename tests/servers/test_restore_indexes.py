@@ -13,7 +13,7 @@ from mysql_group import MEMBER, ROOT, Server
 from replace_help import die_at
 from sample_dump import SAMPLE_DUMP, SUMS, edit
 
-from steps.backups.dumps.source import FolderSource
+from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading import indexes as load_indexes
 from steps.backups.loading.indexes import SplitDefinition, split_definition
 from steps.backups.loading.load import restore_from

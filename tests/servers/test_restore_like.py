@@ -13,7 +13,7 @@ from chart_cluster import RESOURCES, certificate, chart_cluster, placement
 from sample_dump import SAMPLE_DUMP
 
 from steps.backups.catalog.manifest import MANIFEST
-from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.encryption import Cipher, Keyring
 from steps.backups.like import planned_servers
 from steps.backups.scratch.cluster import create_or_resume

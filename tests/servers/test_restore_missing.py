@@ -14,11 +14,11 @@ from recovery_help import SECOND_ADDRESS
 
 from steps.backups.comparison.definitions import compare_definitions
 from steps.backups.comparison.inventory import compare_accounts
-from steps.backups.dumps.histograms import read_histograms
-from steps.backups.dumps.layout import Histogram, backup_prefix
-from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.source import FolderSource, S3Source, Source, read_all
+from steps.backups.dump_format.histograms import read_histograms
+from steps.backups.dump_format.layout import Histogram, backup_prefix
+from steps.backups.dump_format.metadata import read_plan
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import FolderSource, S3Source, Source, read_all
 from steps.backups.loading.load import RestoreOutputs, restore_from
 from steps.backups.loading.missing import read_missing
 from steps.backups.loading.rows import Target

@@ -15,10 +15,10 @@ from recovery_help import borrowed
 from replace_help import Killed, at, definitions, die, drop_schemas, leftovers, run
 from sample_dump import SAMPLE_DUMP
 
-from steps.backups.dumps.coverage import Coverage
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.source import FolderSource, S3Source
+from steps.backups.dump_format.coverage import Coverage
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import FolderSource, S3Source
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session

@@ -15,8 +15,8 @@ from sample_dump import SAMPLE_DUMP, SUMS, flip, restore, sums, with_library, wi
 from sample_dump import dump as dump  # Imported as a pytest fixture.
 from soak import soak_but
 
-from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.source import FolderSource
+from steps.backups.dump_format.metadata import read_plan
+from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading import load as load_run
 from steps.backups.loading import objects as load_objects
 from steps.backups.loading import rows as load_rows

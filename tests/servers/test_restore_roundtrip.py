@@ -8,7 +8,7 @@ import pytest
 from mysql_group import MEMBER, ROOT, Server
 
 from steps.backups.catalog.listing import find_backup
-from steps.backups.dumps.server_schema import Selection
+from steps.backups.dump_format.server_schema import Selection
 from steps.backups.loading.chunk_stream import DamagedChunk
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target

@@ -386,7 +386,7 @@ from pathlib import Path
 from steps.backups.loading import rows as load_rows
 from steps.backups.loading.chunk_stream import RowBatches
 from steps.backups.loading.load import restore_from
-from steps.backups.dumps.source import FolderSource
+from steps.backups.dump_format.source import FolderSource
 from steps.clients.mysql.connection import Credentials
 
 address, user, password, folder = sys.argv[1:]

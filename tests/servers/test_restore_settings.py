@@ -12,11 +12,11 @@ from mysql_group import ROOT, as_new, mysql_group
 from recovery_help import borrowed, reset
 from waiting import eventually
 
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.metadata import read_plan
+from steps.backups.dump_format.source import S3Source
+from steps.backups.dump_format.source_settings import SourceSettings, read_settings
 from steps.backups.dumping import dump
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.source import S3Source
-from steps.backups.dumps.source_settings import SourceSettings, read_settings
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import prepare_cluster

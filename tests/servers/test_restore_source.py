@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from sample_dump import SAMPLE_DUMP
 
-from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.source import S3Source, read_all
+from steps.backups.dump_format.metadata import read_plan
+from steps.backups.dump_format.source import S3Source, read_all
 from steps.clients.s3 import retry
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.download import ObjectStream

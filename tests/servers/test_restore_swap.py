@@ -26,7 +26,7 @@ from replace_help import (
     user_schemas,
 )
 
-from steps.backups.dumps.source import FolderSource
+from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading.load import RestoreOutputs, restore_from
 from steps.backups.loading.rows import Target
 from steps.backups.swap import old_snapshots, short_locks

@@ -14,7 +14,7 @@ from sample_dump import SAMPLE_DUMP, assert_restored
 from waiting import eventually
 
 from steps.backups.binlogs.replay.channel import executed
-from steps.backups.dumps.source import FolderSource
+from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading import unlogged
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target

@@ -18,7 +18,7 @@ from replace_help import at, backup_of, definitions, drop_schemas, leftovers, ru
 from soak import soak_but
 from waiting import eventually
 
-from steps.backups.dumps.source import FolderSource
+from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading.load import RestoreOutputs, restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query

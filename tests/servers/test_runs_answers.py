@@ -23,9 +23,9 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.retry import TRIES
 from steps.clients.kube.workflows import nodes_of, resume_patch, suspended_nodes
 from steps.core.errors import BadParameters
+from tiphys.clients.cluster import Address, Cluster
 from tiphys.local.api.client import Kube
 from tiphys.local.process.settings import Settings
-from tiphys.runs.api import Address, Cluster
 from tiphys.runs.resuming import resume, stop
 
 OUTPUTS = {"parameters": [{"name": "approve", "valueFrom": {"supplied": {}, "default": "NO"}}]}

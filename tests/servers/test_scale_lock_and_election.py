@@ -13,20 +13,20 @@ from mysql_group import ROOT, Server
 from switch_help import switch
 
 from steps.clients.mysql.connection import close, query
-from steps.cluster.changes import restart
-from steps.cluster.changes.restart_plan import Method, RestartOptions
-from steps.cluster.changes.set_primary import move_primary
 from steps.cluster.client import Kube
 from steps.cluster.group_mode.switch import choose
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.hold import hold_lock
+from steps.cluster.restarts import restart
+from steps.cluster.restarts.restart_plan import Method, RestartOptions
+from steps.cluster.restarts.set_primary import move_primary
 from steps.cluster.topology import read_topology
 from steps.core.errors import Refused, Temporary, TimedOut
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import Switchover
+from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.reap.step import reap
 from steps.runbooks.scale_cluster import step as scale_step
-from steps.runs.rollback.step import drill_undo
 from workflows.scale_cluster import build
 
 

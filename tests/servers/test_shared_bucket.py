@@ -17,17 +17,17 @@ from steps.backups.binlogs.archive.layout import Archive, archives_of
 from steps.backups.binlogs.archive.piece_file import open_piece
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import find_backup, read_catalog
-from steps.backups.dumps.source import read_all
+from steps.backups.dump_format.source import read_all
 from steps.clients.s3.bucket import ObjectNotFound, Upload
 from steps.clients.s3.inventory import abort_upload, delete_objects, list_page, list_uploads
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.core.errors import StepError
 from steps.runbooks.restore.request import resolve
 from tiphys.cli import cli
-from tiphys.install import check_s3
-from tiphys.install.kube import Kube
+from tiphys.clients.cluster import Cluster, address
+from tiphys.clients.objects import Kube
+from tiphys.doctor import check_s3
 from tiphys.runs import reports
-from tiphys.runs.api import Cluster, address
 
 NUMBERS = itertools.count()
 LABEL = {"workflows.argoproj.io/configmap-type": "Parameter"}

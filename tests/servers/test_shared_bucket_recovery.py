@@ -26,7 +26,7 @@ from steps.clients.s3.settings import Settings
 from steps.core.errors import BadParameters
 from steps.runbooks.archive_binlogs.history import history_of, open_history
 from steps.runbooks.verify_backup.objects import check_objects
-from tiphys.runs.s3 import open_bucket
+from tiphys.clients.s3 import open_bucket
 
 DOCS = Path(__file__).parents[2] / "docs" / "prune.md"
 TABLE = "CREATE TABLE app.t (id INT PRIMARY KEY)"

@@ -7,8 +7,8 @@ from waiting import eventually
 from eventsources import watch
 from eventsources.runbooks import event_source
 from sensors import alerts, calendar, runbooks
-from steps.runs.inspection import triggers
-from steps.runs.inspection.outputs import cluster_metrics
+from steps.orchestration.inspection import triggers
+from steps.orchestration.inspection.outputs import cluster_metrics
 
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": triggers.CONFIG_MAP}}
 

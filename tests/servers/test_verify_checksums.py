@@ -5,9 +5,9 @@ from mysql_group import MEMBER, ROOT
 
 from steps.backups.comparison.checksums import UnhashableRow, checksum_snapshot, read_checksum
 from steps.backups.comparison.inventory import ObjectName, read_inventory, read_versions
+from steps.backups.dump_format.key_ranges import KeyRange
+from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dumping.snapshot import take_snapshot
-from steps.backups.dumps.key_ranges import KeyRange
-from steps.backups.dumps.server_schema import Selection
 from steps.clients.mysql.connection import query, session
 from steps.core.rate_limit import RateLimiter
 

@@ -18,9 +18,9 @@ import pytest
 from mysql_group import MEMBER, ROOT, Server
 
 from steps.backups.catalog.manifest import MANIFEST, Manifest
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import Keyring
 from steps.backups.loading.rows import Target
 from steps.backups.scratch.records import ORDER, DataResult, TableResult, UserQuery, VerificationRequest, dump_record

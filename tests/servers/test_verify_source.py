@@ -13,8 +13,8 @@ from recovery_help import borrowed
 from waiting import eventually
 
 from steps.backups.catalog.listing import read_catalog
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.backups.scratch.cluster import stop_events

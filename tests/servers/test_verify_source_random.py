@@ -18,8 +18,8 @@ from random_tables import numbered
 
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.comparison import checksums
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session

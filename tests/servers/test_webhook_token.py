@@ -10,10 +10,10 @@ from apiserver_help import ApiServer
 from http_help import Quiet, serving
 from install_help import connect, tiphys
 
+from tiphys.clients.cluster import Address, Cluster
+from tiphys.errors import Forbidden, ToolError
 from tiphys.install import pack
 from tiphys.install.shared_bus import move_to_shared_bus
-from tiphys.runs.api import Address, Cluster
-from tiphys.runs.errors import Forbidden, ToolError
 from tiphys.runs.webhook import post, read_token
 
 

@@ -12,11 +12,11 @@ from alerts_help import alert, grafana_payload, payload, run_for_payload
 from eventsources.runbooks import LARGEST_ALERTS
 from eventsources.triggerable import WITHHELD, triggerable
 from sensors import tiphys_triggerable
+from steps.orchestration.incidents.targets import cluster_of
+from steps.orchestration.manifest import arguments_of
 from steps.runbooks.dispatch_alerts import rules
 from steps.runbooks.dispatch_alerts.mapping import Action, parse_settings
 from steps.runbooks.dispatch_alerts.payload import describe, parse_alerts
-from steps.runs.incidents.targets import cluster_of
-from steps.runs.manifest import arguments_of
 from tiphys.install import pack
 from tiphys.local.events.triggers import EventRefused
 

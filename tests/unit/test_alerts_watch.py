@@ -11,9 +11,9 @@ import pytest
 from alerts_help import run_for_change, server_pod
 
 from eventsources import watch
+from steps.orchestration.incidents.start import Incident, parse_event_time
+from steps.orchestration.manifest import arguments_of
 from steps.runbooks.dispatch_failure.step import Failure, dispatch_failure
-from steps.runs.incidents.start import Incident, parse_event_time
-from steps.runs.manifest import arguments_of
 from tiphys.local.events.check import check
 
 RECORDINGS = Path(__file__).parents[1] / "data" / "operator-pods"

@@ -10,8 +10,8 @@ import pytest
 from sample_dump import SAMPLE_DUMP
 
 from steps.backups.catalog.manifest import MANIFEST, File, Manifest
-from steps.backups.dumps import server_schema
-from steps.backups.dumps.layout import (
+from steps.backups.dump_format import server_schema
+from steps.backups.dump_format.layout import (
     BaseNames,
     Chunk,
     Done,

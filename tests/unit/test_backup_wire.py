@@ -8,8 +8,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from steps.backups.dumps import result_set
-from steps.backups.dumps.result_set import BASE64, ESCAPED, PLAIN, ResultSetReader
+from steps.backups.dump_format import result_set
+from steps.backups.dump_format.result_set import BASE64, ESCAPED, PLAIN, ResultSetReader
 from steps.core.errors import StepError
 
 FULL = (1 << 24) - 1

@@ -23,9 +23,9 @@ from steps.cluster.health.read_servers import not_after
 from steps.cluster.health.servers import Server
 from steps.cluster.health.storage import Volume, parse_df, quantity
 from steps.core.errors import FoundCritical, FoundWarning
-from steps.runs.inspection import judge
-from steps.runs.inspection.examine import CheckedCluster
-from steps.runs.inspection.outputs import NEVER, CheckClusterOutputs, failure, write_reports
+from steps.orchestration.inspection import judge
+from steps.orchestration.inspection.examine import CheckedCluster
+from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, failure, write_reports
 
 NOW = datetime(2026, 11, 21, tzinfo=UTC)
 SETTINGS = {"max_connections": "151", "server_id": "1000", "sql_mode": "A,B"}

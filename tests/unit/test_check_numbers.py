@@ -2,7 +2,7 @@
 
 import pytest
 
-from steps.runs.inspection.metrics import Gauge, exposition
+from steps.orchestration.inspection.metrics import Gauge, exposition
 
 
 @pytest.mark.parametrize("value", [1798287705, 53687091201, 1234567.891, 0.4, 0, 1e-07])

@@ -4,8 +4,9 @@ from functools import cache
 
 import pytest
 
-from tiphys.install import check_quota, pack
-from tiphys.runs.errors import Forbidden, ToolError
+from tiphys.doctor import check_quota
+from tiphys.errors import Forbidden, ToolError
+from tiphys.install import pack
 
 
 @cache

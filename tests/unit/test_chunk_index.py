@@ -7,7 +7,7 @@ import random
 import pytest
 from sample_dump import SAMPLE_DUMP
 
-from steps.backups.dumps.layout import DONE, ChunkIndex, Done, InvalidDump, chunk_length
+from steps.backups.dump_format.layout import DONE, ChunkIndex, Done, InvalidDump, chunk_length
 
 MIB = 1024 * 1024
 

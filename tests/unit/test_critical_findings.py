@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
-from steps.runs.inspection.outputs import MAX_BYTES, critical_findings
+from steps.orchestration.inspection.outputs import MAX_BYTES, critical_findings
 
 
 def test_only_critical_findings_are_listed() -> None:

@@ -12,11 +12,12 @@ from drill_story import EXPELLED_AT, measurement, replace_pod
 
 from steps.clients.kube import cordon
 from steps.clients.kube.scheduling import selector_matches
+from steps.core.report.text import WIDTH
 from steps.drills.faults.drain.eviction import FINISHED, Action, Decision
 from steps.drills.faults.drain.fault import DrainNode
 from steps.drills.faults.drain.inventory import DisruptionBudget, DrainOptions, NodeInventory, describe_event_pod
 from steps.drills.faults.drain.other_clusters import recently_restarted
-from steps.drills.faults.drain.plan import WIDTH, plan
+from steps.drills.faults.drain.plan import plan
 from steps.drills.faults.evidence import Target, router_recovered
 from steps.drills.faults.samples import PodSample
 from steps.drills.guards import refusals

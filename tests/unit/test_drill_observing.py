@@ -10,10 +10,10 @@ from typing import Any, cast
 import pytest
 
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.changes.restart import RestartEvent
-from steps.cluster.changes.restart_plan import Method, Plan
 from steps.cluster.client import Kube
 from steps.cluster.resource import Cluster
+from steps.cluster.restarts.restart import RestartEvent
+from steps.cluster.restarts.restart_plan import Method, Plan
 from steps.cluster.topology import Member
 from steps.core.errors import BadParameters
 from steps.drills.workload.app_endpoint import AppEndpoint

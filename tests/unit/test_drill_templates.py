@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from workflows import drills, failover_drill, game_day, node_drain_drill
+from workflows import failover_drill, game_day, node_drain_drill
+from workflows.building import drills
 
 
 @pytest.mark.parametrize("module", [failover_drill, node_drain_drill])

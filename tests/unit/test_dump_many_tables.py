@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any
 
 from steps.backups.catalog.manifest import File, Manifest
-from steps.backups.dumps import layout
-from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.source import FolderSource
+from steps.backups.dump_format import layout
+from steps.backups.dump_format.metadata import read_plan
+from steps.backups.dump_format.source import FolderSource
 
 FEW = 150
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from steps.cluster.changes.election import choose_primary
+from steps.cluster.restarts.election import choose_primary
 from steps.cluster.topology import Member
 
 MEMBERS = [Member(pod, pod, 3306, "ONLINE", "SECONDARY", "9.7.4", pod) for pod in ("db-10", "db-2", "db-3")]

@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION, kubectl
-from tiphys.install.kube import MANAGER
+from tiphys.clients.objects import MANAGER
 
 ROOT = Path(__file__).parents[2]
 SETS_A_FIELD = re.compile(

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from hera.workflows.models import Parameter
 
-from workflows.forms import DRILL, grouped
+from workflows.building.forms import DRILL, grouped
 
 
 def form(name: str) -> list[dict[str, Any]]:

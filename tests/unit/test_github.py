@@ -14,11 +14,11 @@ from github_help import DELIVERY, OURS, dispatch, good
 from eventsources import github as source
 from eventsources.triggerable import WITHHELD, Runbook, triggerable
 from sensors import github, runbooks
+from tiphys.errors import ToolError
 from tiphys.install import kustomize, pack
 from tiphys.local.events import github as deliveries
 from tiphys.local.events.check import check
 from tiphys.local.events.triggers import EventIgnored, EventRefused, trigger_workflows
-from tiphys.runs.errors import ToolError
 
 
 def in_namespace(sensor: dict[str, Any]) -> dict[str, Any]:

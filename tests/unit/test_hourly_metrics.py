@@ -11,7 +11,7 @@ import yaml
 from engine_simulation import End, Play, World
 
 from steps.cluster.health.finding import CRITICAL, Finding
-from steps.runs.inspection.outputs import cluster_metrics
+from steps.orchestration.inspection.outputs import cluster_metrics
 from tiphys.local.engine.supported import check
 from tiphys.runs.following import summary
 from tiphys.runs.nodes import outputs_of, rows

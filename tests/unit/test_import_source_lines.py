@@ -4,7 +4,7 @@ import gzip
 
 import pytest
 
-from tiphys.runs.errors import ToolError
+from tiphys.errors import ToolError
 from tiphys.runs.sql_file import sql_text
 
 

@@ -11,8 +11,8 @@ import pytest
 from overlay_help import MANIFESTS, Object, named
 
 from steps.backups.binlogs.replay import source_server
+from tiphys.errors import ToolError
 from tiphys.install import images, kustomize, pack
-from tiphys.runs.errors import ToolError
 
 
 @pytest.mark.parametrize("size", ["single-node", "production"])

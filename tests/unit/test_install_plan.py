@@ -8,19 +8,10 @@ from typing import Any
 import pytest
 
 from steps.clients.s3.settings import SECRET
-from tiphys.install import (
-    applyset,
-    check_cluster,
-    check_controllers,
-    credentials,
-    diff,
-    findings,
-    order,
-    pack,
-    plan,
-    upstream,
-)
-from tiphys.runs.errors import ToolError
+from tiphys.doctor import check_controllers, findings
+from tiphys.errors import ToolError
+from tiphys.install import applyset, credentials, diff, order, pack, plan, upstream
+from tiphys.install.ready import unready
 
 Object = dict[str, Any]
 
@@ -187,6 +178,6 @@ def test_worst_finding_determines_the_exit_code() -> None:
 def test_unready_reports_the_false_condition() -> None:
     ready = {"type": "Deployed", "status": "True"}
     waits = {"type": "Configured", "status": "False", "message": "no bus"}
-    assert check_cluster.unready({"status": {"conditions": [ready]}}) == ""
-    assert check_cluster.unready({"status": {"conditions": [ready, waits]}}) == "Configured: no bus"
-    assert check_cluster.unready({}) != ""
+    assert unready({"status": {"conditions": [ready]}}) == ""
+    assert unready({"status": {"conditions": [ready, waits]}}) == "Configured: no bus"
+    assert unready({}) != ""

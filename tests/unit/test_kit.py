@@ -10,7 +10,7 @@ import pytest
 from engine_simulation import Play, World
 from overlay_help import MANIFESTS
 
-from steps.runs.schedules.idle import IDLE_LABEL
+from steps.orchestration.schedules.idle import IDLE_LABEL
 from tiphys.install import artifacts, kustomize, parts
 from tiphys.install.stagger import stagger
 from tiphys.local.api.timestamps import format_time

@@ -15,8 +15,8 @@ from tiphys.monitoring.dashboard import PANELS, Panel, dashboard
 from tiphys.monitoring.page import metrics_page
 from tiphys.monitoring.queries import series
 from tiphys.rendering import built
-from workflows.metrics import PREFIX
-from workflows.released_help import RELEASED_HELP
+from workflows.building.metrics import PREFIX
+from workflows.building.released_help import RELEASED_HELP
 
 NAME = re.compile(rf"{PREFIX}(tiphys_\w+)(?:\{{(.*?)\}})?(?=[\s\[),]|$)")
 RESULT = re.compile(r"outputs\?\.parameters\?\.\['([\w-]+)'\]")

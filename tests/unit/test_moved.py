@@ -9,8 +9,9 @@ import pytest
 
 import steps
 import tiphys
+import workflows
 
-TABLES = [Path(package.__file__).with_name("moved.txt") for package in (steps, tiphys)]
+TABLES = [Path(package.__file__).with_name("moved.txt") for package in (steps, tiphys, workflows)]
 LINES = [line.split() for table in TABLES for line in table.read_text().splitlines() if not line.startswith("#")]
 TARGETS = dict(LINES)
 # Only modules and top-level names are tested here. test_released_api.py covers class members and calls.

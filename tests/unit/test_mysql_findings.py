@@ -17,7 +17,7 @@ from steps.cluster.health.outage import Outage
 from steps.cluster.health.servers import Server
 from steps.cluster.operator.pending_work import PendingWork
 from steps.cluster.topology import Topology, View
-from steps.runs.inspection.judge import judge_facts
+from steps.orchestration.inspection.judge import judge_facts
 from tiphys.runs.backups import omitted_lines
 
 REPAIR = "tiphys submit repair-cluster -p cluster=demo"

@@ -8,8 +8,7 @@ from typing import Any
 import pytest
 from topology_help import topology
 
-from steps.cluster.changes.frame import WIDTH
-from steps.cluster.changes.restart_plan import (
+from steps.cluster.restarts.restart_plan import (
     Method,
     Plan,
     RestartOptions,
@@ -23,6 +22,7 @@ from steps.cluster.changes.restart_plan import (
     server_instance,
 )
 from steps.core.errors import BadParameters
+from steps.core.report.text import WIDTH
 from steps.runbooks.rolling_restart.step import describe_dry_run, format_time, parse_time, require_past, rolling_restart
 
 NOON = datetime(2026, 11, 21, 12, tzinfo=UTC)

@@ -7,12 +7,12 @@ from datetime import timedelta
 import pytest
 from notify_help import START, secret, workflow
 
-from steps.runs.notify import state as stored
-from steps.runs.notify.message import Message
-from steps.runs.notify.rules import Rules
-from steps.runs.notify.run import Run
-from steps.runs.notify.settings import Settings, parse
-from steps.runs.notify.state import Condition, Queued, State, stamp
+from steps.orchestration.notify import state as stored
+from steps.orchestration.notify.message import Message
+from steps.orchestration.notify.rules import Rules
+from steps.orchestration.notify.run import Run
+from steps.orchestration.notify.settings import Settings, parse
+from steps.orchestration.notify.state import Condition, Queued, State, stamp
 
 CRON = {"workflows.argoproj.io/cron-workflow": "schedule-binlogs"}
 FORM = {

@@ -6,11 +6,11 @@ from typing import Any
 
 from notify_help import START, workflow
 
-from steps.runs.notify.message import PROBLEM, RECOVERY
-from steps.runs.notify.rules import Rules
-from steps.runs.notify.run import Run
-from steps.runs.notify.settings import Settings
-from steps.runs.notify.state import State, load, stamp
+from steps.orchestration.notify.message import PROBLEM, RECOVERY
+from steps.orchestration.notify.rules import Rules
+from steps.orchestration.notify.run import Run
+from steps.orchestration.notify.settings import Settings
+from steps.orchestration.notify.state import State, load, stamp
 
 SCHEDULED = {"tiphys.dev/trigger": "schedule"}
 MANUAL_KEY, SCHEDULED_KEY = "failed/demo/backup", "failed/demo/backup/scheduled"

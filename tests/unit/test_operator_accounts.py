@@ -3,7 +3,7 @@
 import pytest
 
 from steps.backups.binlogs.members import parse_owned
-from steps.backups.dumps.source_settings import SourceSettings
+from steps.backups.dump_format.source_settings import SourceSettings
 from steps.backups.scratch.cluster import scratch_cluster
 from steps.backups.scratch.records import VerificationRequest, now
 from steps.clients.mysql.gtid import GtidSet

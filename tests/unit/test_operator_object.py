@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from steps.backups.catalog.foreign_dumps import BACKUP, is_foreign
-from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dump_format.layout import backup_prefix
 from steps.cluster.operator import mysqlbackup
 from steps.cluster.operator.mysqlbackup import MySQLBackupStatus, dump_options, new_mysqlbackup, new_s3_secret
 from steps.core.errors import BadParameters

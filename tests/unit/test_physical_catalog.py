@@ -8,9 +8,9 @@ import pytest
 from steps.backups.physical import protocol
 from steps.backups.physical.protocol import Kind, Locator, Stage, State, UnknownFormat
 from steps.core.errors import BadParameters
+from steps.orchestration.schedules.start import new_workflow, weekly_workflow
 from steps.runbooks.prune_backups.retention import Candidate, RetentionRules, decide
-from steps.runs.schedules.start import new_workflow, weekly_workflow
-from tiphys.install.check_backup_key import with_physical_backups
+from tiphys.doctor.check_backup_key import with_physical_backups
 
 NOW = datetime(2026, 12, 27, tzinfo=UTC)
 SUNDAY, MONDAY = "20261227", "20261228"

@@ -11,7 +11,7 @@ import pytest
 
 from steps.backups.catalog.listing import Backup, Catalog
 from steps.backups.catalog.manifest import Manifest
-from steps.backups.dumps.source_settings import SourceSettings
+from steps.backups.dump_format.source_settings import SourceSettings
 from steps.backups.loading.rows import Target
 from steps.backups.loading.time_zone import defer_time_zone, deferred_time_zone
 from steps.backups.physical.protocol import VERSION, Stage, State

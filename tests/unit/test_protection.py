@@ -17,9 +17,9 @@ from steps.cluster.policy.declaration import PROTECTED
 from steps.core.declare import StepCommand
 from steps.core.errors import Refused
 from steps.core.runbook import declarations
-from steps.runs.notify.state import stamp
+from steps.orchestration.notify.state import stamp
 from tiphys.merge_patch import merge
-from workflows.protection import needs_approval
+from workflows.building.protection import needs_approval
 
 MANIFESTS = Path(__file__).parents[2] / "manifests/base/workflows"
 SLOTS = {f"tiphys/ConfigMap/tiphys-settings/max-concurrent-{kind}": 4 for kind in ("runs", "dry-runs")}

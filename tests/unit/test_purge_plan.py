@@ -11,7 +11,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.cluster_set import ClusterSet
 from steps.cluster.health.storage import Volume, judge_storage
-from steps.runs.inspection.space import remedy
+from steps.orchestration.inspection.space import remedy
 
 GIB, HOUR, DAY = 2**30, 3600, 86400
 

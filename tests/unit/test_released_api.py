@@ -220,3 +220,19 @@ def test_folder_left_behind_by_git_does_not_hide_a_moved_module(tmp_path):
     (tmp_path / "moved.txt").write_text("steps.old json\n")
     hook = MovedModules("steps", tmp_path / "moved.txt")
     assert hook.find_spec("steps.old", [str(tmp_path)]).loader is hook
+
+
+@quietly
+@pytest.mark.parametrize("release", sorted(RELEASES.glob("*.txt")), ids=lambda path: path.stem)
+def test_dir_and_star_import_give_the_names_of_every_released_module(release):
+    missing = {}
+    for module, *entries in (row for row in rows(release) if ":" not in row[0]):
+        imported = {}
+        exec(f"from {module} import *", imported)
+        owner = resolve_name(f"{module}:")
+        released = {entry.partition("(")[0] for entry in entries}
+        # A module with its own `__all__` never exported its other names.
+        exported = released.intersection(vars(owner).get("__all__", released))
+        if lacking := (released - set(dir(owner))) | (exported - set(imported)):
+            missing[module] = lacking
+    assert not missing

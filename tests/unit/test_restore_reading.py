@@ -11,11 +11,11 @@ import pytest
 import zstandard
 from sample_dump import SAMPLE_DUMP
 
-from steps.backups.dumps import layout
-from steps.backups.dumps.ddl_reader import create_table, statements, table_shape
-from steps.backups.dumps.layout import InvalidDump
-from steps.backups.dumps.metadata import ChunkFile, read_plan
-from steps.backups.dumps.source import FolderSource
+from steps.backups.dump_format import layout
+from steps.backups.dump_format.ddl_reader import create_table, statements, table_shape
+from steps.backups.dump_format.layout import InvalidDump
+from steps.backups.dump_format.metadata import ChunkFile, read_plan
+from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading.chunk_stream import ChunkRows, DamagedChunk, RowBatches
 from steps.backups.loading.objects import _parse_account
 from steps.backups.loading.primary import wait_for_primary

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 from sample_dump import SAMPLE_DUMP
 
-from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.source import FolderSource
-from steps.backups.dumps.source_settings import DEFAULTS, Plugin, SourceSettings
+from steps.backups.dump_format.metadata import read_plan
+from steps.backups.dump_format.source import FolderSource
+from steps.backups.dump_format.source_settings import DEFAULTS, Plugin, SourceSettings
 from steps.backups.loading.settings_plan import (
     new_cluster_settings,
     settings_to_deploy,

@@ -6,8 +6,8 @@ import pytest
 from notify_help import workflow
 from rich.console import Console
 
-from steps.runs.notify.run import Run
-from steps.runs.notify.wording import Wording
+from steps.orchestration.notify.run import Run
+from steps.orchestration.notify.wording import Wording
 from tiphys.runs.following import ChangeLines, tree
 from tiphys.runs.listing import run_rows
 from tiphys.runs.nodes import phase_of, rows

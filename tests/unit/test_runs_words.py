@@ -11,8 +11,8 @@ import pytest
 from rich.console import Console
 from run_nodes import STEPS, run
 
+from tiphys.errors import NotFound
 from tiphys.runs import following, step_messages
-from tiphys.runs.errors import NotFound
 from tiphys.runs.following import tree
 from tiphys.runs.log_lines import newest
 

@@ -12,9 +12,9 @@ import pytest
 import zstandard
 from botocore.exceptions import ClientError
 
+from steps.backups.dump_format.layout import Chunk
+from steps.backups.dump_format.row_reader import Block
 from steps.backups.dumping.writer import BackupWriter
-from steps.backups.dumps.layout import Chunk
-from steps.backups.dumps.row_reader import Block
 from steps.backups.encryption import Cipher, Key, Keyring
 from steps.clients.s3.bucket import Bucket, Upload
 from steps.core.errors import StepError

@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
+from tiphys.errors import ToolError
 from tiphys.install import pack, parts
 from tiphys.install.shared_bus import TEAM, move_to_shared_bus, shared_name
-from tiphys.runs.errors import ToolError
 
 Object = dict[str, Any]
 

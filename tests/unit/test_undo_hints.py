@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import steps
-from steps.runs.rollback.step import drill_undo
+from steps.orchestration.rollback.step import drill_undo
 
 ROOT = Path(steps.__file__).parent
 HINT = re.compile(r"step drill-undo\b.{0,250}", re.DOTALL)

@@ -8,16 +8,16 @@ import pytest
 from verify_results import ORDER, judged
 
 from steps.backups.comparison.checksums import Checksum, TableChecksums
-from steps.backups.dumps.columns import Column
-from steps.backups.dumps.key_ranges import KeyRange
-from steps.backups.dumps.row_reader import TableSource
+from steps.backups.dump_format.columns import Column
+from steps.backups.dump_format.key_ranges import KeyRange
+from steps.backups.dump_format.row_reader import TableSource
 from steps.backups.scratch.records import Comparison, Difference, ReplayResult, dump_record, parse_record
 from steps.core.errors import BadParameters
+from steps.orchestration.schedules.start import annotated_parameters
 from steps.runbooks.verify_backup import page
 from steps.runbooks.verify_backup.differences import describe_rows
 from steps.runbooks.verify_backup.prepare import check_comparison
 from steps.runbooks.verify_backup.report import publish
-from steps.runs.schedules.start import annotated_parameters
 from workflows.verify_backup import build
 
 COMPARING = dataclasses.replace(ORDER, binlogs=True, compare="source")

@@ -19,10 +19,10 @@ from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.binlogs.statements.definition import Definition, alter_definition, create_definition
 from steps.backups.binlogs.statements.statement import Statement, parse
 from steps.backups.catalog.listing import Backup, finished_backups
-from steps.backups.dumps import ddl_reader
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format import ddl_reader
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.metadata import read_plan
+from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
@@ -31,7 +31,7 @@ from tiphys.binlogs.ddl_log import Ddl, DdlLog, Place
 from tiphys.binlogs.live import LiveServer
 from tiphys.binlogs.member_ddl import MemberDdl
 from tiphys.binlogs.table_layout import Layout, named_layout
-from tiphys.runs.errors import ToolError
+from tiphys.errors import ToolError
 
 _BESIDE_COLUMNS = ("INDEX", "KEY", "UNIQUE", "FULLTEXT", "SPATIAL", "FOREIGN", "CHECK", "PARTITION")
 

@@ -15,8 +15,8 @@ from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.core.polling import poll
-from tiphys.runs.api import Cluster
-from tiphys.runs.errors import NotFound
+from tiphys.clients.cluster import Cluster
+from tiphys.errors import NotFound
 
 CATCH_UP_SECONDS = 30
 

@@ -22,9 +22,9 @@ from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.cluster.topology import query_view
 from steps.core.errors import StepError
 from steps.core.timestamps import EPOCH
-from tiphys.runs.api import Cluster
-from tiphys.runs.errors import Forbidden, NotFound, ToolError
-from tiphys.runs.port_forward import LOOPBACK, forward
+from tiphys.clients.cluster import Cluster
+from tiphys.clients.port_forward import LOOPBACK, forward
+from tiphys.errors import Forbidden, NotFound, ToolError
 
 CATCH_UP_SECONDS = 2
 _STATE_SQL = (

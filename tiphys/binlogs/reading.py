@@ -31,9 +31,9 @@ from tiphys.binlogs.row_search import LayoutFinder, RowSearch
 from tiphys.binlogs.summary import Summary, summarize
 from tiphys.binlogs.table_layout import Layout
 from tiphys.binlogs.window import Window
-from tiphys.runs.api import Cluster
-from tiphys.runs.errors import ToolError
-from tiphys.runs.keyring import read_keyring
+from tiphys.clients.cluster import Cluster
+from tiphys.clients.keyring import read_keyring
+from tiphys.errors import ToolError
 
 HOW_TO_ARCHIVE = 'To archive a cluster\'s binlogs, add the label tiphys.dev/binlogs: "on".'
 

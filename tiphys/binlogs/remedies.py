@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from rich.cells import cell_len
 
-from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS
+from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from tiphys.binlogs.filters import ROW_KINDS
 from tiphys.binlogs.summary import Summary

@@ -25,9 +25,9 @@ from tiphys.binlogs.row_search import LayoutFinder, RowSearch
 from tiphys.binlogs.summary import Summary, summarize
 from tiphys.binlogs.table_layout import Layout
 from tiphys.binlogs.window import Window
-from tiphys.runs.api import Cluster, safe
-from tiphys.runs.errors import ToolError
-from tiphys.runs.s3 import bucket_of
+from tiphys.clients.cluster import Cluster, safe
+from tiphys.clients.s3 import bucket_of
+from tiphys.errors import ToolError
 
 MAX_LAG = timedelta(minutes=1)
 """An archive that ends longer ago than this is behind."""

@@ -12,7 +12,7 @@ from importlib.metadata import version
 from typing import Any
 
 from steps.clients.kube.api import Object
-from steps.runs.notify.settings import NOTIFY_SECRET
+from steps.orchestration.notify.settings import NOTIFY_SECRET
 from tiphys.chart import schema
 from tiphys.install import images, kustomize, parts, shared_bus
 

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from tiphys.clients.cluster import Cluster
 from tiphys.commands.runs import cluster_options
-from tiphys.runs.api import Cluster
-from tiphys.runs.errors import NotFound, ToolError
+from tiphys.errors import NotFound, ToolError
 
 if TYPE_CHECKING:
     from steps.backups.binlogs.archive.spans import Span
@@ -44,9 +44,9 @@ def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str 
     """List all backups, newest first, including unfinished ones."""
     from steps.backups.catalog.listing import BACKUP_NAME, read_catalog
     from tiphys.binlogs.status import span_text, span_values
+    from tiphys.clients.s3 import bucket_of
     from tiphys.runs.backups import COLUMNS, backup_rows, omitted_lines, unfinished_lines, unreadable_lines, values_of
     from tiphys.runs.listing import table
-    from tiphys.runs.s3 import bucket_of
 
     with bucket_of(cluster, endpoint) as bucket:
         catalog = read_catalog(bucket, installation=_installation(cluster))
@@ -117,10 +117,10 @@ def show_backup(cluster: Cluster, name: str, source_cluster: str | None, output:
     """
     from steps.backups.catalog.listing import read_catalog
     from steps.backups.catalog.manifest import MANIFEST, Manifest
-    from steps.backups.dumps.layout import backup_prefix
+    from steps.backups.dump_format.layout import backup_prefix
     from tiphys.binlogs.status import span_text, span_values
+    from tiphys.clients.s3 import bucket_of
     from tiphys.runs.backups import page, values_of
-    from tiphys.runs.s3 import bucket_of
 
     with bucket_of(cluster, endpoint) as bucket:
         catalog = read_catalog(bucket, installation=_installation(cluster))

@@ -13,10 +13,10 @@ import click
 from steps.core.report.text import counted
 from tiphys.binlogs.text import wrap
 from tiphys.binlogs.window import DEFAULT_WINDOW, parse_window
+from tiphys.clients.cluster import Cluster
 from tiphys.commands.backups import endpoint_option
 from tiphys.commands.runs import cluster_options
-from tiphys.runs.api import Cluster
-from tiphys.runs.errors import ToolError
+from tiphys.errors import ToolError
 
 if TYPE_CHECKING:
     from tiphys.binlogs.remedies import Remedy
@@ -254,7 +254,7 @@ def show_status(cluster: Cluster, name: str | None, as_json: bool, endpoint: str
     from steps.backups.catalog.listing import read_catalog
     from tiphys.binlogs.reading import HOW_TO_ARCHIVE, archived_clusters, no_archive, read_extents
     from tiphys.binlogs.status import history_lines, history_values
-    from tiphys.runs.s3 import bucket_of
+    from tiphys.clients.s3 import bucket_of
 
     with bucket_of(cluster, endpoint) as bucket:
         names = [item for item in archived_clusters(bucket, cluster.namespace) if name in (None, item)]
@@ -289,7 +289,7 @@ def export_files(cluster: Cluster, name: str, folder: Path, endpoint: str | None
     they contain row values and password hashes. Damaged files are skipped, and the exit code is then 1.
     """
     from tiphys.binlogs.reading import ArchiveReader
-    from tiphys.runs.s3 import bucket_of
+    from tiphys.clients.s3 import bucket_of
 
     with bucket_of(cluster, endpoint) as bucket:
         reader = ArchiveReader(cluster, bucket, name)

@@ -8,9 +8,9 @@ from datetime import UTC, datetime
 
 import click
 
+from tiphys.clients.cluster import Cluster
 from tiphys.commands.backups import endpoint_option
 from tiphys.commands.runs import cluster_options
-from tiphys.runs.api import Cluster
 
 
 @click.command()

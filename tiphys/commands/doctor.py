@@ -20,9 +20,9 @@ from tiphys.commands.install_options import (
 )
 
 if TYPE_CHECKING:
+    from tiphys.clients.objects import Kube
+    from tiphys.doctor.findings import Finding
     from tiphys.install.credentials import S3
-    from tiphys.install.findings import Finding
-    from tiphys.install.kube import Kube
     from tiphys.install.pack import InstallOptions
     from tiphys.install.selection import Parts
 
@@ -73,7 +73,8 @@ def doctor(
 
     Exit codes: 0 no problems, 30 warnings, 31 errors.
     """
-    from tiphys.install import findings, pack, selection
+    from tiphys.doctor import findings
+    from tiphys.install import pack, selection
 
     s3 = parse_s3_options(s3_bucket, s3_endpoint, s3_region, s3_ca, s3_keys)
     requested = pack.InstallOptions(overlays, step_image=step_image, pull_secret=pull_secret, instance_id=instance_id)
@@ -99,19 +100,9 @@ def _examine(
     """Check the existing installation, or the one that an install with these options would create."""
     from itertools import chain
 
-    from tiphys.install import (
-        check_argo,
-        check_notifications,
-        check_parts,
-        check_quota,
-        check_step_image,
-        existing,
-        instance,
-        pack,
-        plan,
-        selection,
-    )
-    from tiphys.install import doctor as checks
+    from tiphys.doctor import check_argo, check_notifications, check_parts, check_quota, check_step_image
+    from tiphys.doctor import run as checks
+    from tiphys.install import existing, instance, pack, plan, selection
 
     found = existing.read(kube)
     options = selection.select(kube, found, requested, parts, s3).options

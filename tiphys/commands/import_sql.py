@@ -8,11 +8,11 @@ from pathlib import Path
 import click
 
 from steps.clients.kube.workflows import instance_labels
+from tiphys.clients.cluster import Cluster
 from tiphys.commands.backups import endpoint_option
 from tiphys.commands.runs import checked_values, cluster_options, wait
-from tiphys.runs.api import Cluster
+from tiphys.errors import ToolError
 from tiphys.runs.arguments import workflow
-from tiphys.runs.errors import ToolError
 
 TEMPLATE = "import-sql"
 
@@ -43,8 +43,8 @@ def import_command(
     """Load the SQL file FILE into a cluster. It may be compressed with gzip, zstd or zip."""
     from steps.core.parameters import as_text
     from steps.runbooks.import_sql.stored_file import upload_file
-    from tiphys.runs.keyring import read_keyring
-    from tiphys.runs.s3 import bucket_of
+    from tiphys.clients.keyring import read_keyring
+    from tiphys.clients.s3 import bucket_of
     from tiphys.runs.sql_file import sql_text
 
     if not file.is_file():

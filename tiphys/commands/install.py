@@ -17,13 +17,13 @@ from tiphys.commands.install_options import (
     refuse_other_options,
     s3_options,
 )
-from tiphys.runs.errors import ToolError
+from tiphys.errors import ToolError
 
 if TYPE_CHECKING:
+    from tiphys.clients.objects import Kube
+    from tiphys.doctor.findings import Finding
     from tiphys.install.credentials import S3
     from tiphys.install.existing import Existing
-    from tiphys.install.findings import Finding
-    from tiphys.install.kube import Kube
     from tiphys.install.plan import Plan
     from tiphys.install.selection import Selection
 
@@ -264,15 +264,15 @@ def _preview(install_plan: Plan, *, diff: bool) -> None:
 
 
 def _print_finding(finding: Finding) -> None:
-    from tiphys.install.findings import terminal_width
+    from tiphys.doctor.findings import terminal_width
 
     click.echo("\n".join(finding.lines(terminal_width(sys.stderr))), err=True)
 
 
 def _check_image(kube: Kube, objects: list[dict[str, Any]], outcome: str, hint: str) -> None:
     """Start a pod from the step image, and raise ToolError if that fails."""
-    from tiphys.install import check_step_image
-    from tiphys.install.findings import ERROR
+    from tiphys.doctor import check_step_image
+    from tiphys.doctor.findings import ERROR
 
     if image := check_step_image.of(objects):
         click.echo(f"checking  {image.name}")
@@ -288,10 +288,10 @@ def _check_cluster(kube: Kube, objects: list[dict[str, Any]], s3: S3 | None, the
     Raises:
         ToolError: The install would fail, or would wait for something that cannot become ready.
     """
+    from tiphys.doctor.check_parts import repository
+    from tiphys.doctor.findings import ERROR, OK
+    from tiphys.doctor.run import examine
     from tiphys.install.bus import needs_default_class
-    from tiphys.install.check_parts import repository
-    from tiphys.install.doctor import examine
-    from tiphys.install.findings import ERROR, OK
 
     results = [*examine(kube, objects, s3), *(() if s3 else repository(kube, objects))]
     for result in results:

@@ -10,8 +10,8 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
+from tiphys.clients.cluster import Cluster, address, safe
 from tiphys.local.process.settings import NAMESPACE
-from tiphys.runs.api import Cluster, address, safe
 
 if TYPE_CHECKING:
     from tiphys.install.credentials import S3
@@ -39,7 +39,7 @@ def installation_options(function: Callable[..., Any], default: str | None = NAM
     )
     @functools.wraps(function)
     def command(*args: Any, kubeconfig: str | None, namespace: str | None, **kwargs: Any) -> Any:
-        from tiphys.install.kube import Kube
+        from tiphys.clients.objects import Kube
 
         if namespace is not None:
             safe(namespace, "namespace")

@@ -6,8 +6,8 @@ import json
 
 import click
 
+from tiphys.clients.cluster import Cluster
 from tiphys.commands.runs import cluster_options
-from tiphys.runs.api import Cluster
 
 _json = click.option("-o", "output", type=click.Choice(["json"]), help="Print JSON.")
 

@@ -6,8 +6,8 @@ import sys
 
 import click
 
+from tiphys.clients.cluster import Cluster
 from tiphys.commands.runs import cluster_options
-from tiphys.runs.api import Cluster
 
 
 @click.group()
@@ -28,10 +28,10 @@ def test(cluster: Cluster, timeout: float) -> None:
     """
     from steps.clients.kube.workflows import instance_labels, is_over, outputs_of, phase_of
     from steps.core.polling import poll
-    from steps.runs.manifest import TRIGGER_LABEL
-    from steps.runs.notify.run import TEST_TEMPLATE, Run
+    from steps.orchestration.manifest import TRIGGER_LABEL
+    from steps.orchestration.notify.run import TEST_TEMPLATE, Run
+    from tiphys.errors import ToolError
     from tiphys.runs.arguments import workflow
-    from tiphys.runs.errors import ToolError
 
     labels = {TRIGGER_LABEL: "submit", **instance_labels(cluster.template(TEST_TEMPLATE))}
     run = cluster.create_workflow(workflow(TEST_TEMPLATE, {}, name=None, labels=labels))

@@ -16,9 +16,9 @@ import click
 from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import instance_labels
 from steps.core.polling import poll
-from tiphys.runs.api import Cluster, address, is_internal
+from tiphys.clients.cluster import Cluster, address, is_internal
+from tiphys.errors import Forbidden, NotFound, ToolError
 from tiphys.runs.arguments import declared, errors_by_rules, scheduled, workflow
-from tiphys.runs.errors import Forbidden, NotFound, ToolError
 from tiphys.runs.nodes import phase_of
 
 if TYPE_CHECKING:
@@ -177,7 +177,7 @@ def token(cluster: Cluster) -> None:
 
 
 def _webhook_token(cluster: Cluster) -> str:
-    from tiphys.runs.secret_names import secret_name
+    from tiphys.clients.secret_names import secret_name
     from tiphys.runs.webhook import read_token
 
     return read_token(cluster, secret_name(cluster, TOKEN_SECRET))

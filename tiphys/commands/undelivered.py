@@ -6,8 +6,8 @@ import json
 
 import click
 
+from tiphys.clients.cluster import Cluster
 from tiphys.commands.runs import cluster_options
-from tiphys.runs.api import Cluster
 
 PART_OF = "app.kubernetes.io/part-of=tiphys"
 """Label on every object that Tiphys installs."""

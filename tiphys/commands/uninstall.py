@@ -9,10 +9,10 @@ import click
 
 from tiphys.commands.install import refuse_local
 from tiphys.commands.install_options import installation_options, refuse_other_options
-from tiphys.runs.errors import ToolError
+from tiphys.errors import ToolError
 
 if TYPE_CHECKING:
-    from tiphys.install.kube import Kube
+    from tiphys.clients.objects import Kube
 
 CLEAR = "\r\033[K"
 
@@ -43,8 +43,8 @@ def uninstall(
     MySQL clusters and their data, backups and reports are kept. Finished runs are also kept, except for scheduled ones.
     The namespace is deleted only if `tiphys install` created it and it is otherwise empty.
     """
+    from tiphys.clients.objects import display_name
     from tiphys.install import remove
-    from tiphys.install.kube import display_name
 
     refuse_local(kube)
     if only_node_permissions:
@@ -89,8 +89,8 @@ def uninstall(
 
 
 def _revoke(kube: Kube, *, dry_run: bool, force: bool) -> None:
+    from tiphys.clients.objects import display_name
     from tiphys.install import node_permissions, remove
-    from tiphys.install.kube import display_name
 
     grant = node_permissions.find(kube)
     if not grant.is_visible or not node_permissions.may_manage(kube):

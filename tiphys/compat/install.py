@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from tiphys.clients.objects import Kube
+from tiphys.doctor.check_controllers import find_controllers
 from tiphys.install import upstream
-from tiphys.install.check_controllers import find_controllers
-from tiphys.install.kube import Kube
 
 MOMENT_SECONDS = 0.2
 

@@ -15,7 +15,8 @@ import click
 from rich.console import Console
 from rich.progress import Progress, SpinnerColumn, TimeElapsedColumn
 
-WIDTH = 80
+from steps.core.report.text import WIDTH
+
 INDENT = "   "
 COLORS = {"PASS": "green", "FAIL": "red"}
 

@@ -31,16 +31,16 @@ from steps.backups.catalog.listing import (
     read_head,
 )
 from steps.backups.catalog.verifications import read_verifications
-from steps.backups.dumps.layout import InvalidDump
+from steps.backups.dump_format.layout import InvalidDump
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import CONCURRENCY, list_objects
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.clients.s3.settings import Settings
 from steps.core.errors import StepError
+from tiphys.clients.s3 import open_bucket
+from tiphys.errors import ToolError
 from tiphys.fleet.row import Result
-from tiphys.runs.errors import ToolError
-from tiphys.runs.s3 import open_bucket
 
 HISTORY = "history"
 """S3 folder of the drill history. It is copied from `steps.runbooks.game_day.history`, which is slow to import."""

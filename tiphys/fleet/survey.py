@@ -15,12 +15,12 @@ from steps.cluster.health.finding import OK, UNKNOWN
 from steps.cluster.policy.declared import CONFIG_MAP
 from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.core.errors import StepError
+from tiphys.clients.cluster import Cluster
+from tiphys.errors import ToolError
 from tiphys.fleet.namespaces import Namespace, find_namespaces, list_clusters, read_namespace
 from tiphys.fleet.row import DETAILS, MISSING, Result, Row
 from tiphys.fleet.runs import health_of, last_drill
 from tiphys.fleet.stored import Buckets, StoredCluster
-from tiphys.runs.api import Cluster
-from tiphys.runs.errors import ToolError
 
 WORKERS = 32
 """Number of namespaces or clusters that are read concurrently. This is also the connection pool size."""

@@ -7,10 +7,10 @@ from datetime import datetime
 from textwrap import wrap
 
 from steps.cluster.health.finding import UNKNOWN, first
+from steps.core.report.text import WIDTH
 from tiphys.fleet.row import Result, Row
 from tiphys.runs.backups import age
 
-WIDTH = 80
 HEADINGS = ("HEALTH", "BACKUP", "VERIFIED", "RECOVERABLE", "DRILL")
 LEGEND = "Times are ages. HEALTH is as of the last check, or as the operator reports now."
 

@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 
 from steps.clients.kube.api import Object
+from tiphys.clients.objects import Kube, display_name
+from tiphys.errors import Conflict, ToolError
 from tiphys.install import applyset, credentials, order
-from tiphys.install.kube import Kube, display_name
 from tiphys.install.plan import CREATE, DELETE, KEEP, THREADS, Change, Plan, members
-from tiphys.runs.errors import Conflict, ToolError
 
 Report = Callable[[str, str], None]
 """Progress callback that receives an action and an object name."""

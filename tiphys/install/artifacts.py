@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from steps.clients.kube.api import Object
-from workflows.overrides import ARTIFACTS_LABEL
+from workflows.building.overrides import ARTIFACTS_LABEL
 
 CONFIG_MAP = "tiphys-artifacts"
 KEY = "default"

@@ -13,10 +13,10 @@ from dataclasses import dataclass
 from steps.clients.kube.api import Object
 from steps.cluster.health.storage import quantity
 from steps.core import polling
+from tiphys.clients.objects import Kube, display_name
+from tiphys.errors import Forbidden, NotFound, ToolError
 from tiphys.install import applyset, existing, remove
-from tiphys.install.kube import Kube, display_name
 from tiphys.install.plan import Plan
-from tiphys.runs.errors import Forbidden, NotFound, ToolError
 
 Volume = tuple[str, str, int]
 """A bus volume, as (access mode, storage class, size in bytes). The default storage class is ""."""

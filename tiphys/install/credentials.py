@@ -14,13 +14,13 @@ from steps.clients.kube.api import Object
 from steps.clients.s3.settings import SECRET as S3_SECRET
 from steps.clients.s3.settings import Settings
 from steps.core.errors import BadParameters
+from tiphys.clients.objects import Kube, display_name
+from tiphys.clients.s3 import TIMEOUT_SECONDS
+from tiphys.errors import ToolError
 from tiphys.install import applyset, artifacts
-from tiphys.install.kube import Kube, display_name
 from tiphys.install.plan import GIVEN
 from tiphys.local.api.objects import opaque_secret
 from tiphys.rendering import as_yaml
-from tiphys.runs.errors import ToolError
-from tiphys.runs.s3 import TIMEOUT_SECONDS
 
 WEBHOOK = "tiphys-webhook"
 GITHUB = "tiphys-github"

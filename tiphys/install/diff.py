@@ -6,7 +6,7 @@ import difflib
 from collections.abc import Iterator
 from typing import Any
 
-from tiphys.install.kube import without_server_fields
+from tiphys.clients.objects import without_server_fields
 from tiphys.install.plan import CHANGE, CREATE, DELETE, Change
 from tiphys.rendering import as_yaml
 

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
 from steps.clients.s3.settings import CONFIG_MAP as SETTINGS
+from tiphys.clients.objects import Kube, UnknownKind
+from tiphys.errors import Forbidden
 from tiphys.install import applyset, artifacts, instance, node_permissions, ownership
-from tiphys.install.kube import Kube, UnknownKind
-from tiphys.runs.errors import Forbidden
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,7 @@ from importlib.metadata import version
 from typing import Any
 
 from steps.clients.kube.api import Object
-from tiphys.runs.errors import ToolError
+from tiphys.errors import ToolError
 
 STEP = "ghcr.io/tiphys/step"
 """Default repository of the step image."""

@@ -13,8 +13,8 @@ from collections.abc import Iterable
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import INSTANCE_LABEL, instance_labels
-from tiphys.install.kube import Kube
-from tiphys.runs.errors import ToolError
+from tiphys.clients.objects import Kube
+from tiphys.errors import ToolError
 
 NONE = "none"
 """Value of --instance-id that removes a saved ID."""

@@ -9,9 +9,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
+from tiphys.clients.objects import Kube
+from tiphys.errors import Forbidden
 from tiphys.install import ownership, parts
-from tiphys.install.kube import Kube
-from tiphys.runs.errors import Forbidden
 
 RBAC = "rbac.authorization.k8s.io"
 KINDS = frozenset({(RBAC, "ClusterRole"), (RBAC, "ClusterRoleBinding")})

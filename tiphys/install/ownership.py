@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from steps.clients.kube.api import Object
+from tiphys.clients.objects import Kube, display_name
+from tiphys.errors import ToolError
 from tiphys.install import applyset
-from tiphys.install.kube import Kube, display_name
-from tiphys.runs.errors import ToolError
 
 ARGO = "argoproj.io/v1alpha1"
 PART_OF = "app.kubernetes.io/part-of"

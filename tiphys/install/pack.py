@@ -12,12 +12,12 @@ from pathlib import Path
 
 import tiphys
 from steps.clients.kube.api import Object
+from tiphys.clients.objects import Kube
+from tiphys.errors import ToolError
 from tiphys.install import applyset, artifacts, images, instance, kustomize, parts, pod_values
-from tiphys.install.kube import Kube
 from tiphys.install.order import sort_key
 from tiphys.install.shared_bus import move_to_shared_bus
 from tiphys.install.stagger import stagger
-from tiphys.runs.errors import ToolError
 
 SIZES = ("single-node", "production")
 """The sizing overlays. An installation uses exactly one of them."""

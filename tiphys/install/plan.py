@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
 from steps.clients.s3.settings import CONFIG_MAP as SETTINGS
+from tiphys.clients.objects import MANAGER, Kube, display_name
+from tiphys.errors import Conflict, Forbidden, NotFound, ToolError
 from tiphys.install import applyset, node_permissions, ownership
-from tiphys.install.kube import MANAGER, Kube, display_name
-from tiphys.runs.errors import Conflict, Forbidden, NotFound, ToolError
 
 CREATE, CHANGE, KEEP, DELETE = "created", "changed", "unchanged", "removed"
 THREADS = 8

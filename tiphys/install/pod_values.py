@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 
 from steps.clients.kube.api import Object
-from workflows import sizes
-from workflows.pack import PROTECTED
+from workflows.building import sizes
+from workflows.building.pack import PROTECTED
 
 SIZES = ("all", *sizes.STEP_SIZES, "executor", "events", "bus", "busSidecars")
 """The keys of the value `resources`."""

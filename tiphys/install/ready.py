@@ -6,9 +6,8 @@ from collections.abc import Iterator
 
 from steps.clients.kube.api import Object
 from steps.core.polling import now, poll
-from tiphys.install.check_cluster import unready
-from tiphys.install.kube import Kube, display_name
-from tiphys.runs.errors import Forbidden
+from tiphys.clients.objects import Kube, display_name
+from tiphys.errors import Forbidden
 
 PAUSE_SECONDS = 1.0
 _DEPLOYED = {"EventSource": "eventsource-name", "Sensor": "sensor-name"}
@@ -123,3 +122,15 @@ def _ready_pods(deployment: Object) -> int:
     if int(status.get("observedGeneration") or 0) < int(deployment["metadata"].get("generation") or 0):
         return 0
     return max(0, counts["readyReplicas"] - (counts["replicas"] - counts["updatedReplicas"]))
+
+
+def unready(obj: Object) -> str:
+    """Return the unmet conditions of an Argo Events object, or "" if it is ready."""
+    conditions = (obj.get("status") or {}).get("conditions") or []
+    if not conditions:
+        return "Argo Events has not reconciled it yet"
+    return ", ".join(
+        f"{condition['type']}: {condition.get('message') or condition.get('reason') or condition['status']}"
+        for condition in conditions
+        if condition["status"] != "True"
+    )

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from steps.clients.kube.api import Object
 from steps.core import polling
 from steps.core.report.text import join_names
+from tiphys.clients.objects import Kube, UnknownKind, display_name
+from tiphys.errors import Forbidden, NotFound, ToolError
 from tiphys.install import applyset, existing, node_permissions, order, ownership
-from tiphys.install.kube import Kube, UnknownKind, display_name
 from tiphys.install.plan import THREADS, members
-from tiphys.runs.errors import Forbidden, NotFound, ToolError
 
 Report = Callable[[str, str], None]
 """Progress callback that receives an action (`removed` or `waiting`) and an object name."""

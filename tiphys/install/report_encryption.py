@@ -7,9 +7,9 @@ from collections.abc import Mapping
 import yaml
 
 from steps.clients.kube.api import Object
-from steps.cluster.spec.source import lookup
+from steps.core.documents import lookup
+from tiphys.clients.objects import MANAGER, Kube
 from tiphys.install import applyset, artifacts, credentials, existing
-from tiphys.install.kube import MANAGER, Kube
 from tiphys.rendering import as_yaml
 
 AWS_MANAGED_KEY = "alias/aws/s3"

@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from steps.clients.s3.settings import SECRET
+from tiphys.clients.objects import Kube
+from tiphys.errors import Forbidden, NotFound, ToolError
 from tiphys.install import applyset, artifacts, credentials, existing, images, instance, node_permissions, ownership
 from tiphys.install.existing import Existing
-from tiphys.install.kube import Kube
 from tiphys.install.pack import GITHUB, SIZES, TLS, InstallOptions
 from tiphys.install.shared_bus import check_namespace
-from tiphys.runs.errors import Forbidden, NotFound, ToolError
 
 NONE = "none"
 """Value of `--events-namespace` that stops using a shared event bus."""

@@ -18,8 +18,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from steps.clients.kube.api import Object
+from tiphys.errors import ToolError
 from tiphys.install import parts
-from tiphys.runs.errors import ToolError
 
 TEAM = "tiphys.dev/team"
 """Label on each object that is moved to the namespace of a shared event bus. Its value is the team's namespace."""

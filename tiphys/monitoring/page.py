@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from tiphys.monitoring.alerts import ALERTS
-from workflows.metrics import METRICS
+from workflows.building.metrics import METRICS
 
 PAGE = "../../docs/metrics.md"
 """Path of the generated metrics reference, relative to manifests/base."""
 
 _HEAD = """\
-<!-- Rendered by `tiphys render` from workflows/metrics.py and tiphys/monitoring; change those, not this page. -->
+<!-- Rendered by `tiphys render` from workflows/building/metrics.py and tiphys/monitoring. Do not edit. -->
 # Metrics, dashboard and alerts
 
 Argo's controller updates these metrics at the end of each run. It serves them on port 9090 at `/metrics`, by default

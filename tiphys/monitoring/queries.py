@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from steps.backups.status.max_age import BACKUP_DUE_HOURS
-from steps.runs.inspection.outputs import NO_BACKUP
-from workflows.metrics import METRICS
+from steps.orchestration.inspection.outputs import NO_BACKUP
+from workflows.building.metrics import METRICS
 
 CLUSTER = ("cluster_namespace", "cluster")
 RETENTION = "30d"
@@ -39,7 +39,7 @@ def series(name: str, **matchers: str) -> str:
     """
     metrics = [metric for metric in METRICS if metric.name == name]
     if not metrics:
-        raise ValueError(f"metric {name!r} is not in workflows/metrics.py")
+        raise ValueError(f"metric {name!r} is not in workflows/building/metrics.py")
     if unknown := sorted(set(matchers) - LABELS[metrics[0].full_name]):
         raise ValueError(f"metric {name} has no label {', '.join(unknown)}")
     selector = ", ".join(f"{label}{value}" for label, value in matchers.items())

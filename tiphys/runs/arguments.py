@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from steps.core.runbook import priority_of
-from tiphys.runs.suggest import did_you_mean
+from tiphys.suggest import did_you_mean
 
 if TYPE_CHECKING:
     from steps.core.parameters import Parameter

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from steps.cluster.policy.declared import CONFIG_MAP, Declarations
 from steps.cluster.resource import Cluster as InnoDBCluster
-from tiphys.runs.api import Cluster
-from tiphys.runs.errors import NotFound, ToolError
+from tiphys.clients.cluster import Cluster
+from tiphys.errors import NotFound, ToolError
 
 
 def declarations_of(cluster: Cluster) -> Declarations:

@@ -21,8 +21,8 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY
 from steps.clients.kube.workflows import OVER
 from steps.core.polling import poll
-from tiphys.runs.api import Cluster
-from tiphys.runs.errors import NotFound, ToolError, Unreachable
+from tiphys.clients.cluster import Cluster
+from tiphys.errors import NotFound, ToolError, Unreachable
 from tiphys.runs.log_lines import PROGRESS, StepMessage
 from tiphys.runs.nodes import (
     Row,

@@ -10,13 +10,13 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import OVER
-from tiphys.runs.api import is_internal
+from steps.core.report.text import WIDTH
+from tiphys.clients.cluster import is_internal
 from tiphys.runs.nodes import cause_of, format_duration, outputs_of, parse_time, phase_of, seconds_of, waits_for
 from tiphys.runs.rules import describe_values, rules_by_parameter
 
 ABOUT, LINE = "tiphys.dev/about", "workflows.argoproj.io/description"
 TITLE = "workflows.argoproj.io/title"
-WIDTH = 80
 NOTE_CHARACTERS = 240
 """Maximum length of a cause in the list of runs. `tiphys wait` prints all of it."""
 _ITEM = re.compile(r"(?:[-*]|\d+\.) +")

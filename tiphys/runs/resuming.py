@@ -11,8 +11,8 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.retry import TRIES, retry_or_raise_conflict
 from steps.clients.kube.workflows import has_not_started, is_over, phase_of, resume_patch
 from steps.core.errors import BadParameters
-from tiphys.runs.api import Cluster
-from tiphys.runs.errors import Conflict, ToolError
+from tiphys.clients.cluster import Cluster
+from tiphys.errors import Conflict, ToolError
 
 
 def resume(cluster: Cluster, name: str, answers: Mapping[str, str]) -> None:

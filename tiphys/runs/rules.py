@@ -12,7 +12,7 @@ from typing import Any
 
 from steps.cli import template_options
 from steps.core.parameters import Parameter
-from tiphys.runs.suggest import did_you_mean
+from tiphys.suggest import did_you_mean
 
 
 def rules_by_parameter(template: dict[str, Any]) -> dict[str, Parameter]:

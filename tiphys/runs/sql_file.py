@@ -10,7 +10,7 @@ from pathlib import Path
 from steps.runbooks.import_sql.reading.decoding import decoded
 from steps.runbooks.import_sql.reading.model import MIB, BadFile
 from steps.runbooks.import_sql.reading.splitting import split
-from tiphys.runs.errors import ToolError
+from tiphys.errors import ToolError
 
 _SOURCE = re.compile(rb"\s*(?:source\s|\\\.)\s*(.+?)[\s;]*", re.IGNORECASE)
 _SOURCE_LINE = re.compile(rb"\n[ \t]*(?i:source\s|\\\.)")

@@ -9,8 +9,8 @@ from urllib3.exceptions import HTTPError
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import backoff_reason
-from tiphys.runs.api import Cluster
-from tiphys.runs.errors import ToolError, Unreachable
+from tiphys.clients.cluster import Cluster
+from tiphys.errors import ToolError, Unreachable
 from tiphys.runs.log_lines import StepMessage, error_in, newest
 from tiphys.runs.nodes import Row, rows
 

@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Sequence
 
 from steps.runbooks.reap.dead_letters import LABEL, DeadLetter, matches_run, read
-from tiphys.runs.api import ARGO, Cluster, path_to
+from tiphys.clients.cluster import ARGO, Cluster, path_to
 
 
 def dead_letters(cluster: Cluster, namespace: str = "") -> list[DeadLetter]:

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 
 from steps.clients.loopback import is_loopback
 from steps.core.polling import poll
+from tiphys.clients.cluster import Cluster
+from tiphys.errors import Forbidden, NotFound, ToolError
 from tiphys.install.shared_bus import SENSOR_ROLE, shared_name
-from tiphys.runs.api import Cluster
-from tiphys.runs.errors import Forbidden, NotFound, ToolError
 
 TRY_SECONDS = 10.0
 """Seconds to keep retrying after a connection error or a status of 502 to 504."""

@@ -94,7 +94,7 @@
 {{- define "tiphys.settings" }}
   {{- $values := .root.Values }}
   {{- include "tiphys.add" (list .object "data" $values.settings) }}
-  {{- /* The tiphys command finds renamed Secrets through these annotations (tiphys/runs/secret_names.py). */}}
+  {{- /* The tiphys command finds renamed Secrets through these annotations (tiphys/clients/secret_names.py). */}}
   {{- $secrets := dict "tiphys-s3" $values.s3 "tiphys-backup-key" $values.backupKey "tiphys-webhook" $values.events }}
   {{- $_ := set $secrets "tiphys-notify" ($values.notifications | default dict) }}
   {{- range $default, $value := $secrets }}

@@ -13,8 +13,8 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from steps.backups.catalog.manifest import MANIFEST
-from steps.backups.dumps.layout import DONE, INSTANCE
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import DONE, INSTANCE
+from steps.backups.dump_format.source import S3Source
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.s3.bucket import Bucket

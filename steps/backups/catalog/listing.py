@@ -31,8 +31,8 @@ from steps.backups.catalog.verifications import (
     parse_time,
     read_verifications,
 )
-from steps.backups.dumps.layout import InvalidDump, backup_prefix, loads
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import InvalidDump, backup_prefix, loads
+from steps.backups.dump_format.source import S3Source
 from steps.clients.kube.installation import installation_id
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.folders import FOLDER

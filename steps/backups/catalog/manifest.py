@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
-from steps.backups.dumps.layout import InvalidDump, chunks_by_base, dumps, is_whole, loads
-from steps.backups.dumps.source_settings import SourceSettings
+from steps.backups.dump_format.layout import InvalidDump, chunks_by_base, dumps, is_whole, loads
+from steps.backups.dump_format.source_settings import SourceSettings
 from steps.core.errors import Refused
 
 MANIFEST = "tiphys.json"
@@ -49,7 +49,7 @@ class File:
         rows: Number of rows.
         data_bytes: Uncompressed size.
         data_sha256: Hex digest of the uncompressed rows, if it was recorded.
-        keys: Primary key range (see :class:`steps.backups.dumps.key_ranges.KeyRange`). It is None if the table has no
+        keys: Primary key range (see `KeyRange` in `dump_format.key_ranges`). It is None if the table has no
             primary key or another tool wrote the chunk.
     """
 

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from typing import Protocol, TypeVar
 
 from steps.backups.catalog.manifest import MANIFEST, Manifest
-from steps.backups.dumps.layout import InvalidDump, backup_prefix
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import InvalidDump, backup_prefix
+from steps.backups.dump_format.source import S3Source
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError
 from steps.core.log import log

@@ -14,9 +14,9 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import Any, NamedTuple
 
-from steps.backups.dumps.columns import Column, as_text
-from steps.backups.dumps.key_ranges import KeyRange, Value, can_split_by, parse_value, value_sql
-from steps.backups.dumps.row_reader import TableSource
+from steps.backups.dump_format.columns import Column, as_text
+from steps.backups.dump_format.key_ranges import KeyRange, Value, can_split_by, parse_value, value_sql
+from steps.backups.dump_format.row_reader import TableSource
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
 from steps.core.errors import StepError
 from steps.core.log import progress

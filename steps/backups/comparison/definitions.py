@@ -6,10 +6,10 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import groupby
 
-from steps.backups.dumps import ddl_writer
-from steps.backups.dumps.ddl_reader import CREATE_SCHEMA, Statement, statements
-from steps.backups.dumps.metadata import RestorePlan, SchemaPlan
-from steps.backups.dumps.row_reader import SESSION_SQL
+from steps.backups.dump_format import ddl_writer
+from steps.backups.dump_format.ddl_reader import CREATE_SCHEMA, Statement, statements
+from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan
+from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.loading.adapt import for_target, with_reads_sql_data
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, refuses_statement, unquoted
 

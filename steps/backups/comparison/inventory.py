@@ -8,13 +8,12 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from steps.backups.comparison.definitions import describe_difference, objects_of, read_collations, show_definition
-from steps.backups.dumping.table_versions import read_storage
-from steps.backups.dumps import ddl_writer
-from steps.backups.dumps.columns import as_text
-from steps.backups.dumps.ddl_reader import Statement, statements
-from steps.backups.dumps.metadata import RestorePlan
-from steps.backups.dumps.row_reader import SESSION_SQL, TableSource
-from steps.backups.dumps.server_schema import (
+from steps.backups.dump_format import ddl_writer
+from steps.backups.dump_format.columns import as_text
+from steps.backups.dump_format.ddl_reader import Statement, statements
+from steps.backups.dump_format.metadata import RestorePlan
+from steps.backups.dump_format.row_reader import SESSION_SQL, TableSource
+from steps.backups.dump_format.server_schema import (
     SYSTEM_SCHEMAS,
     SchemaInfo,
     Selection,
@@ -23,7 +22,8 @@ from steps.backups.dumps.server_schema import (
     read_enabled_events,
     read_schemas,
 )
-from steps.backups.dumps.table_definition import read_exact_definition
+from steps.backups.dump_format.table_definition import read_exact_definition
+from steps.backups.dumping.table_versions import read_storage
 from steps.backups.loading.grants import object_of_grant, split_grant
 from steps.backups.loading.objects import restorable_accounts
 from steps.clients.mysql.connection import Connection, query, quoted

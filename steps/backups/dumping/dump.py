@@ -12,16 +12,12 @@ from typing import Any
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
 from steps.backups.catalog.manifest import Manifest
 from steps.backups.catalog.origin import origin_fields
-from steps.backups.dumping.snapshot import Snapshot
-from steps.backups.dumping.table_versions import read_table_versions
-from steps.backups.dumping.workers import Reader, ReaderStopped, TableTask, TaskQueue
-from steps.backups.dumping.writer import BackupWriter, SmallFiles
-from steps.backups.dumps import ddl_writer, layout
-from steps.backups.dumps.columns import decoders
-from steps.backups.dumps.histograms import read_histograms
-from steps.backups.dumps.layout import BaseNames
-from steps.backups.dumps.row_reader import TableSource
-from steps.backups.dumps.server_schema import (
+from steps.backups.dump_format import ddl_writer, layout
+from steps.backups.dump_format.columns import decoders
+from steps.backups.dump_format.histograms import read_histograms
+from steps.backups.dump_format.layout import BaseNames
+from steps.backups.dump_format.row_reader import TableSource
+from steps.backups.dump_format.server_schema import (
     SchemaInfo,
     Selection,
     TableInfo,
@@ -29,8 +25,12 @@ from steps.backups.dumps.server_schema import (
     read_accounts,
     read_schemas,
 )
-from steps.backups.dumps.source_settings import SourceSettings, read_settings
-from steps.backups.dumps.stored_columns import read_time_zone
+from steps.backups.dump_format.source_settings import SourceSettings, read_settings
+from steps.backups.dump_format.stored_columns import read_time_zone
+from steps.backups.dumping.snapshot import Snapshot
+from steps.backups.dumping.table_versions import read_table_versions
+from steps.backups.dumping.workers import Reader, ReaderStopped, TableTask, TaskQueue
+from steps.backups.dumping.writer import BackupWriter, SmallFiles
 from steps.backups.encryption import Cipher, Keyring
 from steps.clients.kube.installation import installation_id
 from steps.clients.mysql.connection import Connection

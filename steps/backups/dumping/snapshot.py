@@ -21,8 +21,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import NamedTuple
 
+from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dumping.watchdog import mark_sessions, watch_snapshot
-from steps.backups.dumps.row_reader import SESSION_SQL
 from steps.clients.mysql.connection import Connection, Credentials, query, session
 from steps.core.errors import Temporary
 from steps.core.log import log

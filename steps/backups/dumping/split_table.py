@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
-from steps.backups.dumps.columns import as_text
-from steps.backups.dumps.key_ranges import KeyRange, can_split_by, parse_value, value_sql
-from steps.backups.dumps.row_reader import TableSource
+from steps.backups.dump_format.columns import as_text
+from steps.backups.dump_format.key_ranges import KeyRange, can_split_by, parse_value, value_sql
+from steps.backups.dump_format.row_reader import TableSource
 from steps.clients.mysql.connection import Connection, query, quoted
 
 MIN_TRUSTED_ROWS = 1000

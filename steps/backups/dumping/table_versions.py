@@ -12,8 +12,8 @@ from collections.abc import Iterable
 from contextlib import closing
 from typing import Any
 
+from steps.backups.dump_format.columns import as_text
 from steps.backups.dumping.watchdog import SnapshotLost
-from steps.backups.dumps.columns import as_text
 from steps.clients.mysql.connection import Connection, query, quoted
 
 Table = tuple[str, str]

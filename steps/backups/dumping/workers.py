@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from itertools import count
 from threading import Condition
 
+from steps.backups.dump_format.key_ranges import KeyRange
+from steps.backups.dump_format.layout import Chunk
+from steps.backups.dump_format.row_reader import Block, TableSource, read_rows
 from steps.backups.dumping.split_table import can_split, split_table
 from steps.backups.dumping.table_versions import TableLocks, Versions, table_changed
 from steps.backups.dumping.writer import BackupWriter
-from steps.backups.dumps.key_ranges import KeyRange
-from steps.backups.dumps.layout import Chunk
-from steps.backups.dumps.row_reader import Block, TableSource, read_rows
 from steps.clients.mysql.connection import Connection, refuses_statement, translate_error
 from steps.core.errors import StepError
 

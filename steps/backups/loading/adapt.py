@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from steps.backups.dumps.ddl_reader import blank_quoted, has_auto_increment
-from steps.backups.dumps.metadata import TablePlan
+from steps.backups.dump_format.ddl_reader import blank_quoted, has_auto_increment
+from steps.backups.dump_format.metadata import TablePlan
 from steps.clients.mysql.connection import QUOTED_NAME
 
 _STORAGE_LOCATION = re.compile(

@@ -9,8 +9,8 @@ from typing import IO, Protocol, cast
 
 import zstandard
 
-from steps.backups.dumps.metadata import ChunkFile
-from steps.backups.dumps.source import Stream
+from steps.backups.dump_format.metadata import ChunkFile
+from steps.backups.dump_format.source import Stream
 from steps.backups.encryption import DecryptionError
 from steps.core.errors import StepError
 

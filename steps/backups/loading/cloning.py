@@ -6,7 +6,7 @@ import threading
 import time
 
 from steps.backups.catalog.listing import finished_backups
-from steps.backups.dumps.metadata import RestorePlan
+from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading.rows import Target
 from steps.backups.loading.unlogged import purge_binary_logs
 from steps.clients.mysql.connection import Credentials

@@ -10,8 +10,8 @@ from dataclasses import replace
 from typing import Any
 
 from steps.backups.catalog.foreign_dumps import log_disabled_events
-from steps.backups.dumps.ddl_reader import statements
-from steps.backups.dumps.metadata import RestorePlan
+from steps.backups.dump_format.ddl_reader import statements
+from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, unquoted
 from steps.cluster.restores.recovery import RecoveryState

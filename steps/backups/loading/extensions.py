@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from steps.backups.dumps.metadata import RestorePlan
-from steps.backups.dumps.source_settings import SourceSettings, read_settings
+from steps.backups.dump_format.metadata import RestorePlan
+from steps.backups.dump_format.source_settings import SourceSettings, read_settings
 from steps.backups.loading.settings_plan import grants_privilege, uses_plugin
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
 from steps.core.log import log

@@ -6,8 +6,8 @@ import re
 from collections.abc import Sequence
 from itertools import groupby
 
-from steps.backups.dumps.ddl_reader import Statement, blank_quoted, statements
-from steps.backups.dumps.metadata import RestorePlan
+from steps.backups.dump_format.ddl_reader import Statement, blank_quoted, statements
+from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query, refuses_statement, unquoted

@@ -17,8 +17,8 @@ from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 
-from steps.backups.dumps.ddl_reader import Statement, create_table, statements
-from steps.backups.dumps.metadata import RestorePlan, TablePlan
+from steps.backups.dump_format.ddl_reader import Statement, create_table, statements
+from steps.backups.dump_format.metadata import RestorePlan, TablePlan
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, refuses_statement, unquoted

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from steps.backups.catalog.manifest import MANIFEST
-from steps.backups.dumps.metadata import NEVER_RESTORED, RestorePlan, TablePlan, read_plan
-from steps.backups.dumps.source import Source
+from steps.backups.dump_format.metadata import NEVER_RESTORED, RestorePlan, TablePlan, read_plan
+from steps.backups.dump_format.source import Source
 from steps.backups.loading import gtids, objects
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.disabled_events import with_disabled_events

@@ -11,7 +11,7 @@ import threading
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from steps.backups.dumps.metadata import RestorePlan
+from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading.row_values import without_row_values
 from steps.clients.mysql.connection import Connection, query
 from steps.cluster.restores.state import SCHEMA, Restore

@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from steps.backups.dumps.ddl_reader import CREATE_SCHEMA, Statement, statements
-from steps.backups.dumps.metadata import RestorePlan, SchemaPlan, ViewPlan
+from steps.backups.dump_format.ddl_reader import CREATE_SCHEMA, Statement, statements
+from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan, ViewPlan
 from steps.backups.loading.adapt import (
     for_target,
     needs_innodb,

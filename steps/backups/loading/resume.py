@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from steps.backups.dumps.metadata import RestorePlan
+from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading.state import is_swapped
 from steps.cluster.restores.scope import ExistingObjects
 from steps.cluster.restores.state import DAMAGED, DISCARDING, ENDED_PHASES, REPLACE_PHASES, ROLLING_BACK, Restore

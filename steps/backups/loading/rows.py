@@ -14,10 +14,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from queue import Empty, SimpleQueue
 
-from steps.backups.dumps.ddl_reader import create_table
-from steps.backups.dumps.metadata import ChunkFile, RestorePlan, TablePlan
-from steps.backups.dumps.source import Source
-from steps.backups.dumps.stored_columns import UTC, zoned_columns
+from steps.backups.dump_format.ddl_reader import create_table
+from steps.backups.dump_format.metadata import ChunkFile, RestorePlan, TablePlan
+from steps.backups.dump_format.source import Source
+from steps.backups.dump_format.stored_columns import UTC, zoned_columns
 from steps.backups.loading import state
 from steps.backups.loading.chunk_stream import ChunkRows, DamagedChunk, RowBatches
 from steps.backups.loading.missing import MissingObjects

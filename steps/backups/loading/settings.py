@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
 
-from steps.backups.dumps.metadata import NEVER_RESTORED, RestorePlan
-from steps.backups.dumps.source_settings import FULL_TEXT, INITIAL, LIMITS, RESULTS, SCHEDULER, read_settings
+from steps.backups.dump_format.metadata import NEVER_RESTORED, RestorePlan
+from steps.backups.dump_format.source_settings import FULL_TEXT, INITIAL, LIMITS, RESULTS, SCHEDULER, read_settings
 from steps.backups.loading import extensions, grants
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings_plan import as_parameter, differences, may_need_lenient_mode, startup_conflicts

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
-from steps.backups.dumps.metadata import RestorePlan
-from steps.backups.dumps.source_settings import (
+from steps.backups.dump_format.metadata import RestorePlan
+from steps.backups.dump_format.source_settings import (
     DEFAULTS,
     FULL_TEXT,
     INITIAL,

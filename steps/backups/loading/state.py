@@ -11,7 +11,7 @@ import uuid
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 
-from steps.backups.dumps.metadata import ChunkFile, RestorePlan
+from steps.backups.dump_format.metadata import ChunkFile, RestorePlan
 from steps.clients.mysql.connection import Connection, query
 from steps.cluster.restores.scope import ExistingObjects
 from steps.cluster.restores.state import ENDED_PHASES, PHASES, SCHEMA, STAGING_PHASES, SWAPPED, Restore, read_restores

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from steps.backups.dumps import layout
-from steps.backups.dumps.ddl_reader import computed_parts, create_table, enums_without_empty
-from steps.backups.dumps.layout import InvalidDump
-from steps.backups.dumps.metadata import TablePlan
-from steps.backups.dumps.stored_columns import UTC, timestamp_columns
+from steps.backups.dump_format import layout
+from steps.backups.dump_format.ddl_reader import computed_parts, create_table, enums_without_empty
+from steps.backups.dump_format.layout import InvalidDump
+from steps.backups.dump_format.metadata import TablePlan
+from steps.backups.dump_format.stored_columns import UTC, timestamp_columns
 from steps.clients.mysql.connection import quoted
 
 DECODERS = ("FROM_BASE64", "UNHEX", "STRING_TO_VECTOR")

@@ -7,10 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from itertools import groupby
 
-from steps.backups.dumps.histograms import read_histograms
-from steps.backups.dumps.layout import Histogram
-from steps.backups.dumps.metadata import RestorePlan, TablePlan
-from steps.backups.dumps.source import Source
+from steps.backups.dump_format.histograms import read_histograms
+from steps.backups.dump_format.layout import Histogram
+from steps.backups.dump_format.metadata import RestorePlan, TablePlan
+from steps.backups.dump_format.source import Source
 from steps.backups.loading import indexes as load_indexes
 from steps.backups.loading import objects
 from steps.backups.loading import state as restore_state

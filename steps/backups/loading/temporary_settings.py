@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import TypeVar
 
 from steps.backups.binlogs.replay.channel import executed, remove_channel
-from steps.backups.dumps.source_settings import read_variables
+from steps.backups.dump_format.source_settings import read_variables
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query
 from steps.cluster.restores.recovery import RecoveryState

@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
-from steps.backups.dumps.metadata import NEVER_RESTORED
+from steps.backups.dump_format.metadata import NEVER_RESTORED
 from steps.backups.loading import state
 from steps.backups.loading.stored_request import ANNOTATION, CHOSEN, RECOVERY, Parameters, decode, parameters_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session

@@ -19,8 +19,8 @@ from typing import Any
 import zstandard
 
 from steps.backups.catalog.manifest import MANIFEST, Manifest
-from steps.backups.dumps.layout import InvalidDump, loads
-from steps.backups.dumps.source import Source, Stream, read_all
+from steps.backups.dump_format.layout import InvalidDump, loads
+from steps.backups.dump_format.source import Source, Stream, read_all
 from steps.backups.encryption import Cipher, DecryptionError, Keyring
 from steps.backups.physical.protocol import DESCRIPTOR_FORMAT, VERSION, Buffer, Stage, State
 from steps.clients.s3.bucket import ObjectNotFound

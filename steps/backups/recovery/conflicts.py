@@ -17,9 +17,9 @@ from steps.backups.binlogs.impact.stored_columns import differing_tables
 from steps.backups.binlogs.replay.channel import executed, replay
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.binlogs.values import parse_gtid
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.metadata import RestorePlan, read_plan
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.metadata import RestorePlan, read_plan
+from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import Keyring
 from steps.backups.loading.rows import Target
 from steps.backups.recovery.replay_settings import replay_relaxed

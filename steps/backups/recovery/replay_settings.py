@@ -10,8 +10,8 @@ from dataclasses import replace
 from typing import TypeVar
 
 from steps.backups.binlogs.impact.checks import TransactionRefused
-from steps.backups.dumps.metadata import RestorePlan
-from steps.backups.dumps.source_settings import RESULTS, read_settings
+from steps.backups.dump_format.metadata import RestorePlan
+from steps.backups.dump_format.source_settings import RESULTS, read_settings
 from steps.backups.loading import temporary_settings
 from steps.backups.loading.grants import allow_partial_revokes
 from steps.backups.loading.rows import Target

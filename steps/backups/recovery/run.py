@@ -11,9 +11,9 @@ from steps.backups.binlogs.archive.spans import gtids_of
 from steps.backups.binlogs.impact.script import Script
 from steps.backups.binlogs.replay.channel import check_limits, executed
 from steps.backups.binlogs.replay.plan import RecoveryPlan
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.metadata import NEVER_RESTORED, RestorePlan, read_plan
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.metadata import NEVER_RESTORED, RestorePlan, read_plan
+from steps.backups.dump_format.source import S3Source
 from steps.backups.loading import temporary_settings
 from steps.backups.loading.disabled_events import disable_events, list_disabled
 from steps.backups.loading.gtids import take_over

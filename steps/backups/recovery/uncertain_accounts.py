@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from steps.backups.binlogs.impact.script import SettingUse
 from steps.backups.binlogs.statements.accounts import Account
-from steps.backups.dumps.source_settings import DEFAULTS, read_settings
+from steps.backups.dump_format.source_settings import DEFAULTS, read_settings
 from steps.clients.mysql.connection import Connection, query
 from steps.core.log import log
 

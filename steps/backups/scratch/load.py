@@ -6,8 +6,8 @@ import time
 from contextlib import closing
 
 from steps.backups.catalog.leases import read_lease
-from steps.backups.dumps.metadata import RestorePlan
-from steps.backups.dumps.source import Source
+from steps.backups.dump_format.metadata import RestorePlan
+from steps.backups.dump_format.source import Source
 from steps.backups.loading.cloning import grow
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.primary import find_primary

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import NamedTuple
 
-from steps.backups.dumps.table_definition import read_exact_definition
+from steps.backups.dump_format.table_definition import read_exact_definition
 from steps.backups.swap.catalog import Catalog, read_catalog
 from steps.backups.swap.displaced_tables import Move
 from steps.backups.swap.staging import ForeignKey, Name, TemporaryNames, foreign_keys, qualified

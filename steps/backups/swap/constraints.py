@@ -14,9 +14,9 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from steps.backups.dumps.ddl_reader import blank_quoted, create_table
-from steps.backups.dumps.metadata import RestorePlan
-from steps.backups.dumps.table_definition import read_exact_definition
+from steps.backups.dump_format.ddl_reader import blank_quoted, create_table
+from steps.backups.dump_format.metadata import RestorePlan
+from steps.backups.dump_format.table_definition import read_exact_definition
 from steps.backups.swap.catalog import CHECK, FOREIGN_KEY, Attached
 from steps.backups.swap.displaced_tables import Move
 from steps.backups.swap.staging import ForeignKey, Name, TemporaryNames, foreign_keys, live_name, qualified

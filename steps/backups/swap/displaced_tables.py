@@ -21,11 +21,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from steps.backups.dumps import ddl_writer
-from steps.backups.dumps.coverage import COMPLETE, Coverage
-from steps.backups.dumps.ddl_reader import statements
-from steps.backups.dumps.metadata import RestorePlan
-from steps.backups.dumps.server_schema import read_libraries
+from steps.backups.dump_format import ddl_writer
+from steps.backups.dump_format.coverage import COMPLETE, Coverage
+from steps.backups.dump_format.ddl_reader import statements
+from steps.backups.dump_format.metadata import RestorePlan
+from steps.backups.dump_format.server_schema import read_libraries
 from steps.backups.loading import objects, state
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted

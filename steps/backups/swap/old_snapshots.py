@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
-from steps.backups.dumps.metadata import TablePlan
+from steps.backups.dump_format.metadata import TablePlan
 from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS
 from steps.backups.loading.rows import Target
 from steps.backups.swap.staging import live_name, qualified

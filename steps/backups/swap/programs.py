@@ -12,8 +12,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 from itertools import groupby
 
-from steps.backups.dumps.ddl_reader import Statement, statements
-from steps.backups.dumps.metadata import RestorePlan, SchemaPlan, ViewPlan
+from steps.backups.dump_format.ddl_reader import Statement, statements
+from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan, ViewPlan
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.objects import VIEW_SQL_MODE, create_views, dependents_first, run_statements
 from steps.backups.swap import displaced_tables

@@ -15,8 +15,8 @@ from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import replace
 
-from steps.backups.dumps.coverage import COMPLETE
-from steps.backups.dumps.metadata import RestorePlan
+from steps.backups.dump_format.coverage import COMPLETE
+from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading import state
 from steps.backups.swap import children as swap_children
 from steps.backups.swap import constraints, displaced_tables

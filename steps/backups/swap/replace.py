@@ -10,8 +10,8 @@ import json
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from steps.backups.dumps.metadata import RestorePlan
-from steps.backups.dumps.source import Source
+from steps.backups.dump_format.metadata import RestorePlan
+from steps.backups.dump_format.source import Source
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.grants import grant_privileges
 from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS

@@ -7,8 +7,8 @@ import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 
-from steps.backups.dumps.ddl_reader import CREATE_SCHEMA, create_table, statements
-from steps.backups.dumps.metadata import RestorePlan, SchemaPlan, TablePlan, ViewPlan
+from steps.backups.dump_format.ddl_reader import CREATE_SCHEMA, create_table, statements
+from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan, TablePlan, ViewPlan
 from steps.backups.swap.displaced_tables import with_schema_name
 from steps.clients.mysql.connection import QUOTED_NAME, quoted, unquoted
 from steps.cluster.restores.state import Restore

@@ -12,8 +12,8 @@ import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 
-from steps.backups.dumps.ddl_reader import statements
-from steps.backups.dumps.metadata import RestorePlan, SchemaPlan, TablePlan
+from steps.backups.dump_format.ddl_reader import statements
+from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan, TablePlan
 from steps.backups.loading.adapt import without_version_comment
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import SQL_MODE

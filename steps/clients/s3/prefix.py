@@ -19,7 +19,7 @@ _FOLDER = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.=-]*")
 def parse_prefix(text: str) -> str:
     """Return a prefix with one trailing slash, or an empty string for no prefix.
 
-    `workflows.pack.REPORT_FOLDER` must normalize the setting in the same way.
+    `workflows.building.pack.REPORT_FOLDER` must normalize the setting in the same way.
 
     Raises:
         ValueError: The prefix is invalid. The message describes the expected value.

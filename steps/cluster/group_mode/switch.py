@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
-from steps.cluster.changes.election import applier_queues, choose_primary, election_weights
 from steps.cluster.client import Kube
 from steps.cluster.group_mode.plan import Mode, numbering
 from steps.cluster.group_mode.survey import inspect_group
 from steps.cluster.locks import multi_primary
 from steps.cluster.operator.pending_work import registered_servers
+from steps.cluster.restarts.election import applier_queues, choose_primary, election_weights
 from steps.cluster.topology import Member, Topology, read_topology
 from steps.core.errors import StepError, Temporary, TimedOut
 from steps.core.log import log

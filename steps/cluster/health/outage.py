@@ -16,10 +16,10 @@ from datetime import datetime, timedelta
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import abandoning_finalizers, is_ready, is_terminating, name_of
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.changes.restart_plan import SERVER_CONTAINER
+from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
 from steps.cluster.spec.innodbcluster import pod_name
-from steps.cluster.spec.source import lookup
 from steps.cluster.topology import Topology
+from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 
 STARTUP = timedelta(seconds=60)

@@ -13,9 +13,9 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.cordon import Cordon
 from steps.clients.kube.pods import last_change, name_of
 from steps.clients.kube.scheduling import selector_matches
-from steps.cluster.changes.restart_plan import SERVER_CONTAINER
 from steps.cluster.health.finding import OK, WARNING, Finding, unknown
 from steps.cluster.locks import multi_primary as multi_primary_note
+from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
 from steps.cluster.topology import Topology
 
 ROLE_LABEL = "mysql.oracle.com/cluster-role"

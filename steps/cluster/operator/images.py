@@ -9,8 +9,8 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
-from steps.cluster.changes.restart_plan import SERVER_CONTAINER, last_failure
 from steps.cluster.client import Kube
+from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, last_failure
 
 ROUTER_CONTAINER = "router"
 STRATEGY_ANNOTATION = "tiphys.dev/update-strategy"

@@ -11,10 +11,10 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.retry import retry_on_conflict
-from steps.cluster.changes.restart_plan import SERVER_CONTAINER
 from steps.cluster.client import Kube
 from steps.cluster.resource import Cluster
-from steps.cluster.spec.source import lookup
+from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
+from steps.core.documents import lookup
 
 Resources = dict[str, Any]
 """The `resources` field of a container."""

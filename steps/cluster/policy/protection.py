@@ -1,6 +1,6 @@
 """The check that a step makes before it changes a cluster: a protected cluster needs an approval.
 
-:mod:`workflows.protection` sets the environment variables, and shows the approval form if a step asks for it.
+:mod:`workflows.building.protection` sets the environment variables, and shows the approval form if a step asks for it.
 """
 
 from __future__ import annotations

@@ -15,7 +15,8 @@ from steps.cluster.client import CLUSTER_LABEL
 from steps.cluster.policy.production import is_production
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest, new_cluster
-from steps.cluster.spec.source import SourceSpec, lookup, walk
+from steps.cluster.spec.source import SourceSpec
+from steps.core.documents import lookup, walk
 
 _OPERATOR_CONTAINERS = ("mysql", "sidecar", "fixdatadir", "initconf", "initmysql", "router", "metrics", "logcollector")
 _IDENTITY_SETTINGS = re.compile(r"server_id|report_host|group_replication_(group_name|group_seeds|local_address)")

@@ -14,7 +14,7 @@ from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.mysql.option_file import settings_of
 from steps.cluster.client import Kube
 from steps.cluster.resource import Cluster
-from steps.cluster.spec.source import lookup
+from steps.core.documents import lookup
 
 Size = dict[str, tuple[str, str]]
 """The request and the limit of each resource."""

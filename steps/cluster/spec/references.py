@@ -6,7 +6,7 @@ import re
 from typing import Any
 
 from steps.cluster.client import Kube
-from steps.cluster.spec.source import walk
+from steps.core.documents import walk
 
 _REFERENCES = {
     "Secret": re.compile(

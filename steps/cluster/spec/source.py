@@ -10,6 +10,7 @@ from typing import Any
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL, drills_of
 from steps.cluster.spec.secrets import without_secrets
+from steps.core.documents import lookup, walk
 from steps.core.errors import BadParameters
 
 FIELDS: dict[str, type] = {
@@ -107,24 +108,6 @@ class SourceSpec:
             drills="allowed" if document.get("drills") == "allowed" else "forbidden",
             omitted=tuple(map(str, document.get("omitted", ()))),
         )
-
-
-def lookup(value: Any, *keys: str) -> Any:
-    """Return a nested field, or None if it or one of its parents is missing."""
-    for key in keys:
-        value = value.get(key) if isinstance(value, dict) else None
-    return value
-
-
-def walk(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
-    """Yield every nested value with its path, such as ``podSpec.containers[].image``."""
-    yield path, value
-    if isinstance(value, dict):
-        for key, item in value.items():
-            yield from walk(item, f"{path}.{key}" if path else key)
-    elif isinstance(value, list):
-        for item in value:
-            yield from walk(item, f"{path}[]")
 
 
 def _problems(document: Any) -> Iterator[str]:

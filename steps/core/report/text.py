@@ -1,12 +1,16 @@
-"""Formatting of counts and lists of names in messages."""
+"""Formatting of counts, lists and paragraphs in messages."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import textwrap
+from collections.abc import Iterable, Sequence
 
 MAX_NAMES = 20
 DRY_RUN = "Dry run, nothing was changed."
 """The first sentence of every dry run's plan."""
+WIDTH = 80
+"""Maximum width of a plan or summary, in columns."""
+DRY_RUN_REFUSED = f"{DRY_RUN} It would be refused:"
 
 
 def counted(number: int, noun: str) -> str:
@@ -43,3 +47,16 @@ def format_bytes(size: int) -> str:
             break
         value, unit = value / 1000, larger
     return f"{size} bytes" if unit == "bytes" else f"{value:.1f} {unit}"
+
+
+def wrapped(text: str, prefix: str = "", *, indent: int = 2, width: int = WIDTH) -> list[str]:
+    """Wrap text for a terminal, with `prefix` on the first line and `indent` spaces on the others."""
+    return textwrap.wrap(text, width, initial_indent=prefix, subsequent_indent=" " * indent, break_on_hyphens=False)
+
+
+def numbered(items: Iterable[str], width: int = WIDTH) -> list[str]:
+    """Format items as a numbered list, wrapped for a terminal."""
+    lines: list[str] = []
+    for number, item in enumerate(items, start=1):
+        lines += wrapped(item, f"{number:>3}. ", indent=5, width=width)
+    return lines

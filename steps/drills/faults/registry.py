@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.changes.election import applier_queues, choose_primary, election_weights
+from steps.cluster.restarts.election import applier_queues, choose_primary, election_weights
 from steps.cluster.topology import Topology
 from steps.drills.faults.evidence import (
     Evidence,

@@ -14,10 +14,10 @@ from typing import Any
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
 from steps.backups.catalog.manifest import PHYSICAL, Manifest
 from steps.backups.catalog.origin import origin_fields
+from steps.backups.dump_format import layout
+from steps.backups.dump_format.source_settings import SourceSettings, read_settings
 from steps.backups.dumping.dump import check_objects
 from steps.backups.dumping.writer import BackupWriter
-from steps.backups.dumps import layout
-from steps.backups.dumps.source_settings import SourceSettings, read_settings
 from steps.backups.encryption import SECRET, Cipher, Keyring
 from steps.backups.physical import donor_session
 from steps.backups.physical.monitor import TOO_MANY_CLONES, Monitor, check_donor, count_encrypted

@@ -14,16 +14,16 @@ import click
 
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.manifest import PHYSICAL, Manifest
+from steps.backups.dump_format.histograms import read_histograms
+from steps.backups.dump_format.row_reader import SESSION_SQL
+from steps.backups.dump_format.server_schema import Selection, read_enabled_events
+from steps.backups.dump_format.source_settings import read_settings
 from steps.backups.dumping.dump import DumpOptions, write_backup
 from steps.backups.dumping.memory import BYTES_PER_CHUNK, MEMORY_MIB, plan_memory
 from steps.backups.dumping.primary_lock import block_ddl
 from steps.backups.dumping.snapshot import LOCK_TIMEOUT_SECONDS, take_snapshot
 from steps.backups.dumping.source_member import choose_source
 from steps.backups.dumping.watchdog import SnapshotLost
-from steps.backups.dumps.histograms import read_histograms
-from steps.backups.dumps.row_reader import SESSION_SQL
-from steps.backups.dumps.server_schema import Selection, read_enabled_events
-from steps.backups.dumps.source_settings import read_settings
 from steps.backups.encryption import Keyring
 from steps.backups.loading.unfinished import refuse_unfinished_restore
 from steps.backups.physical.monitor import DdlDelayed, DonorNeeded

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import click
 
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.source import FolderSource, S3Source
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.source import FolderSource, S3Source
 from steps.backups.physical.donor import PORT, serve
 from steps.backups.physical.stored import PhysicalBackup
 from steps.backups.physical.unpack import unpack

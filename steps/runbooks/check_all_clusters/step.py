@@ -17,10 +17,10 @@ from steps.core.declare import option, step
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
-from steps.runs.incidents.new_primary import notice_new_primary
-from steps.runs.inspection import triggers
-from steps.runs.inspection.examine import examine
-from steps.runs.inspection.outputs import NEVER, CheckClusterOutputs, log_finding, log_findings, write_reports
+from steps.orchestration.incidents.new_primary import notice_new_primary
+from steps.orchestration.inspection import triggers
+from steps.orchestration.inspection.examine import examine
+from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, log_finding, log_findings, write_reports
 
 
 @step("check-all-clusters")

@@ -13,8 +13,8 @@ from steps.cluster.policy.declared import with_declared
 from steps.core import polling
 from steps.core.declare import option, step, target_options
 from steps.core.log import log
-from steps.runs.inspection.examine import CheckedCluster, examine
-from steps.runs.inspection.outputs import NEVER, CheckClusterOutputs, log_findings, write_reports
+from steps.orchestration.inspection.examine import CheckedCluster, examine
+from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, log_findings, write_reports
 
 
 @step("check-cluster")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from steps.backups.dumps.server_schema import Selection
+from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.topology import Member, Topology, executed_gtids

@@ -6,7 +6,7 @@ import json
 from collections.abc import Hashable, Mapping
 from dataclasses import asdict, dataclass, field
 
-from steps.backups.dumps.key_ranges import Value
+from steps.backups.dump_format.key_ranges import Value
 from steps.core.report.text import counted, join_names
 
 EQUAL, DIFFERENT, INCOMPLETE = "equal", "different", "incomplete"

@@ -7,9 +7,9 @@ from contextlib import suppress
 from itertools import groupby
 
 from steps.backups.comparison.checksums import MAX_ROWS, Checksum, row_hash_sql
-from steps.backups.dumps.columns import Column, as_text
-from steps.backups.dumps.key_ranges import KeyRange, Value, can_split_by, literal, parse_value, value_sql
-from steps.backups.dumps.row_reader import TableSource
+from steps.backups.dump_format.columns import Column, as_text
+from steps.backups.dump_format.key_ranges import KeyRange, Value, can_split_by, literal, parse_value, value_sql
+from steps.backups.dump_format.row_reader import TableSource
 from steps.clients.mysql.connection import Connection, query
 from steps.core.report.text import counted
 from steps.runbooks.compare_members.findings import Groups, group_members

@@ -7,8 +7,8 @@ from functools import partial
 
 import click
 
-from steps.backups.dumps.row_reader import SESSION_SQL
-from steps.backups.dumps.server_schema import Selection
+from steps.backups.dump_format.row_reader import SESSION_SQL
+from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.name_pattern import PATTERNS, NamePattern, quote_if_needed, split_patterns, suggestion
 from steps.cluster import client, options

@@ -8,11 +8,11 @@ from functools import partial
 
 from steps.backups.comparison.checksums import RANGE_BYTES, RangeWalker, UnhashableRow, read_checksum
 from steps.backups.comparison.definitions import describe_difference, normalize, read_collations
-from steps.backups.dumps.columns import COLUMN_PARTS, as_text, parse_columns, primary_key_of
-from steps.backups.dumps.ddl_reader import Statement
-from steps.backups.dumps.row_reader import TableSource
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.table_definition import read_exact_definition
+from steps.backups.dump_format.columns import COLUMN_PARTS, as_text, parse_columns, primary_key_of
+from steps.backups.dump_format.ddl_reader import Statement
+from steps.backups.dump_format.row_reader import TableSource
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.table_definition import read_exact_definition
 from steps.clients.mysql.connection import Connection, query, refuses_statement
 from steps.core.errors import StepError, Temporary
 from steps.core.log import Progress, log

@@ -19,6 +19,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
+from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dumping.snapshot import (
     LOCK_TIMEOUT_SECONDS,
     READ_TIMEOUT_SECONDS,
@@ -27,7 +28,6 @@ from steps.backups.dumping.snapshot import (
     lock_instance,
 )
 from steps.backups.dumping.watchdog import mark_sessions, read_waiters, watch_snapshot
-from steps.backups.dumps.row_reader import SESSION_SQL
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session, translate_error
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.cluster.topology import Member

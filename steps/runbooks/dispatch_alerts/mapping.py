@@ -9,8 +9,8 @@ from datetime import timedelta
 from typing import Any
 
 from steps.core.parameters import Parameter, spelling
+from steps.orchestration.incidents.start import QUIET, REPORT
 from steps.runbooks.dispatch_alerts.rules import RULES, value_problem
-from steps.runs.incidents.start import QUIET, REPORT
 
 MAPPING = "tiphys-alerts"
 

@@ -9,7 +9,7 @@ from datetime import datetime
 from urllib.parse import unquote
 
 from steps.core.errors import BadParameters
-from steps.runs.incidents.start import parse_event_time
+from steps.orchestration.incidents.start import parse_event_time
 
 FORMAT = "NAMESPACE,POD,STATEFULSET,ALERT,START,COUNT"
 

@@ -23,13 +23,13 @@ from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
 from steps.core.polling import poll
+from steps.orchestration.incidents.start import REPORT, Request, start_once
+from steps.orchestration.incidents.targets import cluster_of, why_excluded
+from steps.orchestration.manifest import TEMPLATE_LABEL, arguments_of
 from steps.runbooks.dispatch_alerts import rules
 from steps.runbooks.dispatch_alerts.mapping import MAPPING, Action, AlertSettings, parse_settings
 from steps.runbooks.dispatch_alerts.payload import FORMAT, Alert, describe, parse_alerts
 from steps.runbooks.dispatch_alerts.rules import RULES
-from steps.runs.incidents.start import REPORT, Request, start_once
-from steps.runs.incidents.targets import cluster_of, why_excluded
-from steps.runs.manifest import TEMPLATE_LABEL, arguments_of
 
 NAME = "dispatch-alerts"
 TRIGGER = "alertmanager"

@@ -14,9 +14,9 @@ from steps.cluster.resource import Cluster
 from steps.core.declare import option, parameter, step
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME, Text
-from steps.runs.incidents import own_runs
-from steps.runs.incidents.start import QUIET, Incident, Request, parse_event_time, start_once
-from steps.runs.incidents.targets import INCIDENTS_LABEL, cluster_of, why_excluded
+from steps.orchestration.incidents import own_runs
+from steps.orchestration.incidents.start import QUIET, Incident, Request, parse_event_time, start_once
+from steps.orchestration.incidents.targets import INCIDENTS_LABEL, cluster_of, why_excluded
 
 NAME = "dispatch-failure"
 TRIGGER = "watch"

@@ -15,9 +15,9 @@ from steps.cluster.client import Kube
 from steps.core.errors import Refused
 from steps.core.log import log
 from steps.drills.stop_drills import LABEL, OWNER_UID
+from steps.orchestration.manifest import run_manifest
 from steps.runbooks.game_day.plan import Entry, child_name
 from steps.runbooks.game_day.state import DrillRun, State
-from steps.runs.manifest import run_manifest
 
 
 def manifest(state: State, uid: str, number: int, entry: Entry, parent: Object | None = None) -> Object:

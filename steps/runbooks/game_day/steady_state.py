@@ -12,8 +12,8 @@ from steps.cluster.locks import cluster_lock
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.polling import poll
+from steps.orchestration.inspection.judge import judge_facts
 from steps.runbooks.game_day.state import SteadyCheck, now
-from steps.runs.inspection.judge import judge_facts
 
 PAUSE_SECONDS = 1.0
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from steps.backups.dumps.source import FolderSource
+from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.load import LOCK_SECONDS
 from steps.backups.loading.missing import read_missing

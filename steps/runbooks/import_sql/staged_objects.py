@@ -11,10 +11,10 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Any
 
-from steps.backups.dumps import ddl_writer, layout
-from steps.backups.dumps.coverage import Coverage
-from steps.backups.dumps.ddl_reader import create_table, table_shape
-from steps.backups.dumps.metadata import ChunkFile, RestorePlan, SchemaPlan, TablePlan, ViewPlan
+from steps.backups.dump_format import ddl_writer, layout
+from steps.backups.dump_format.coverage import Coverage
+from steps.backups.dump_format.ddl_reader import create_table, table_shape
+from steps.backups.dump_format.metadata import ChunkFile, RestorePlan, SchemaPlan, TablePlan, ViewPlan
 from steps.backups.swap.catalog import read_catalog
 from steps.backups.swap.constraints import planned_constraints
 from steps.backups.swap.staging import Name, TemporaryNames, qualified

@@ -12,7 +12,7 @@ import uuid
 from collections.abc import Iterable, Iterator
 from contextlib import closing
 
-from steps.backups.dumps.source import Stream
+from steps.backups.dump_format.source import Stream
 from steps.backups.encryption import Cipher, Keyring
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.download import ObjectStream

@@ -8,12 +8,12 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import OVER, phase_of
 from steps.cluster.locks.record import read_annotation
-from steps.cluster.spec.source import lookup
+from steps.core.documents import lookup
 from steps.core.runbook import Disruption, declarations
 from steps.core.timestamps import parse_time
+from steps.orchestration.manifest import is_dry_run, step_nodes
 from steps.runbooks.incident_report.evidence import Evidence
 from steps.runbooks.incident_report.signs import Kind, Sign, within
-from steps.runs.manifest import is_dry_run, step_nodes
 
 _SWITCH = {Kind.PRIMARY_SWITCHED}
 _RESTART = _SWITCH | {Kind.SHUT_DOWN, Kind.POD_DELETED, Kind.EVICTED}

@@ -17,8 +17,8 @@ from steps.cluster.operator import log as operator_log
 from steps.cluster.operator import names
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.references import references
-from steps.cluster.spec.source import lookup
 from steps.cluster.topology import query_view, server_addresses
+from steps.core.documents import lookup
 from steps.core.errors import Refused, StepError
 from steps.runbooks.incident_report import attribution
 from steps.runbooks.incident_report.evidence import ContainerRun, Evidence, Gap, MemberState, container_runs, event_time

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from steps.clients.kube.pods import name_of
-from steps.cluster.spec.source import lookup
+from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 from steps.runbooks.incident_report.evidence import SERVER, Evidence
 

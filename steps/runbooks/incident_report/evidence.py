@@ -9,8 +9,8 @@ from datetime import datetime
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.cluster.resource import Cluster
-from steps.cluster.spec.source import lookup
 from steps.cluster.topology import Topology, View, locate_members, majority_topology, server_addresses
+from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 
 SERVER = "mysql"

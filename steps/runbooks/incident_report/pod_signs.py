@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.cluster.operator.names import data_claim
-from steps.cluster.spec.source import lookup
+from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 from steps.runbooks.incident_report import error_log, log_signs
 from steps.runbooks.incident_report.evidence import SERVER, Evidence, conditions, container_runs, event_time

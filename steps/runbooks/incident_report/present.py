@@ -15,9 +15,9 @@ from steps.cluster.topology import majority_topology, read_views, server_address
 from steps.cluster.waiting import read_cluster
 from steps.core.log import log
 from steps.core.polling import poll
+from steps.orchestration.inspection.judge import judge_facts
 from steps.runbooks.incident_report.evidence import Evidence
 from steps.runbooks.incident_report.gather import Gatherer
-from steps.runs.inspection.judge import judge_facts
 
 HEALTH_SECONDS = 40.0
 QUERY_SECONDS = 3.0

@@ -12,7 +12,7 @@ from urllib.parse import quote
 from steps.clients.kube.api import Object
 from steps.cluster.operator.diagnostics import STATE_ANNOTATIONS, public_status
 from steps.cluster.spec.secrets import without_secrets
-from steps.cluster.spec.source import walk
+from steps.core.documents import walk
 
 REMOVED = "[removed]"
 SHORT = 8

@@ -16,7 +16,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.health.finding import CRITICAL, OK, SEVERITIES, WARNING, Finding
-from steps.cluster.spec.source import lookup
+from steps.core.documents import lookup
 from steps.core.report import page
 from steps.core.report.page import Tile
 from steps.runbooks.incident_report import error_log, present, timeline, wording

@@ -12,9 +12,9 @@ import click
 
 from steps.cluster import client
 from steps.cluster.health.finding import unknown
-from steps.cluster.spec.source import lookup
 from steps.cluster.waiting import FAILOVER_SECONDS
 from steps.core.declare import artifact, option, outputs_folder, parameter, step, target_options
+from steps.core.documents import lookup
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME, Text
 from steps.core.parameters.spelling import duration_seconds

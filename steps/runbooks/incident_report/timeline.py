@@ -10,7 +10,7 @@ from datetime import datetime
 from steps.clients.kube.pods import name_of
 from steps.cluster.operator import log as operator_log
 from steps.cluster.operator.diagnostics import log_message
-from steps.cluster.spec.source import lookup
+from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 from steps.runbooks.incident_report import error_log
 from steps.runbooks.incident_report.evidence import Evidence, conditions, container_runs, event_time

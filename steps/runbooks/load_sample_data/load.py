@@ -15,7 +15,7 @@ from dataclasses import asdict, dataclass
 from queue import Empty, SimpleQueue
 from threading import Lock
 
-from steps.backups.dumps.server_schema import read_libraries
+from steps.backups.dump_format.server_schema import read_libraries
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, quoted, session
 from steps.cluster.restores.scope import displaced_schema_name
 from steps.core.errors import Refused

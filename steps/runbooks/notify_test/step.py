@@ -9,12 +9,12 @@ from steps.cluster import client
 from steps.core.declare import option, parameter, step
 from steps.core.errors import BadParameters, StepError
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
-from steps.runs.notify import delivery, senders, state
-from steps.runs.notify.message import INFORMATION
-from steps.runs.notify.network import applied
-from steps.runs.notify.run import Run
-from steps.runs.notify.settings import HEARTBEAT_KEY, URLS_KEY, read_settings
-from steps.runs.notify.wording import Wording
+from steps.orchestration.notify import delivery, senders, state
+from steps.orchestration.notify.message import INFORMATION
+from steps.orchestration.notify.network import applied
+from steps.orchestration.notify.run import Run
+from steps.orchestration.notify.settings import HEARTBEAT_KEY, URLS_KEY, read_settings
+from steps.orchestration.notify.wording import Wording
 
 
 @dataclass(frozen=True)

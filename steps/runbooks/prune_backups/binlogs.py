@@ -23,7 +23,7 @@ from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive
 from steps.backups.binlogs.archive.layout import HISTORY, START, STATUS, Archive, read_archive
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.catalog.listing import BACKUP_NAME, Backup, Catalog, read_catalog
-from steps.backups.dumps import layout
+from steps.backups.dump_format import layout
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.folders import FOLDER as BACKUPS_FOLDER
 from steps.clients.s3.inventory import StoredObject, abort_upload, delete_objects, list_objects, list_uploads

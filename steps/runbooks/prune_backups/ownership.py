@@ -16,7 +16,7 @@ from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.archive.installations import history_name_of
 from steps.backups.binlogs.archive.layout import HISTORY, STATUS, Archive, read_archive
 from steps.backups.catalog.listing import Backup, Catalog
-from steps.backups.dumps.layout import InvalidDump, loads
+from steps.backups.dump_format.layout import InvalidDump, loads
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.inventory import list_objects
 from steps.clients.s3.retry import ObjectUnreadable

@@ -13,7 +13,7 @@ from steps.backups.catalog.json_head import head_of
 from steps.backups.catalog.leases import active_leases
 from steps.backups.catalog.listing import OPERATOR_REQUESTS, UnfinishedBackup, parse_time, read_catalog
 from steps.backups.catalog.manifest import MANIFEST, Manifest
-from steps.backups.dumps.layout import DONE, INSTANCE, InvalidDump, backup_prefix
+from steps.backups.dump_format.layout import DONE, INSTANCE, InvalidDump, backup_prefix
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.inventory import OpenUpload, abort_upload, delete_objects, server_time
 from steps.clients.s3.retry import ObjectUnreadable

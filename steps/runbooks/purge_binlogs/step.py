@@ -11,7 +11,6 @@ import click
 from steps.backups.purging.plan import ACCEPTABLE, MemberPlan
 from steps.backups.purging.survey import Survey, survey
 from steps.cluster import client
-from steps.cluster.changes.frame import DRY_RUN_REFUSED, wrapped
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.health.storage import resize_command
@@ -24,7 +23,7 @@ from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.parameters.spelling import duration_seconds
-from steps.core.report.text import DRY_RUN, counted, format_bytes
+from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, counted, format_bytes, wrapped
 from steps.runbooks.purge_binlogs.purge import Purge
 
 KEEP = Text("a duration such as 24h, 90m or 0", "0-9smhd", 12, first="0-9", form="duration")

@@ -35,10 +35,10 @@ from steps.core.runbook import Declaration, lock_owner
 from steps.drills import stop_drills
 from steps.drills.faults import partition
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
+from steps.orchestration.notify.sweep import sweeping
+from steps.orchestration.rollback import step as rollback
+from steps.orchestration.schedules.idle import resume_if_needed
 from steps.runbooks.reap import dead_letters
-from steps.runs.notify.sweep import sweeping
-from steps.runs.rollback import step as rollback
-from steps.runs.schedules.idle import resume_if_needed
 
 SCRATCH_TIMEOUT = 60.0
 """Timeout for deleting one scratch cluster, in addition to its pods' grace period.

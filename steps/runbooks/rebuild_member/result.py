@@ -10,14 +10,14 @@ from collections.abc import Iterable, Sequence
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.held_gtids import held_gtids
-from steps.cluster.changes.rejoin import why_not_rejoined
-from steps.cluster.changes.restart_plan import Method, ServerInstance
 from steps.cluster.client import Kube
 from steps.cluster.config import partial_revokes
 from steps.cluster.divergence import ADVICE, MemberComparison, compare_members
 from steps.cluster.operator.cloned_servers import ClonedServers
 from steps.cluster.operator.old_volumes import claim_of
 from steps.cluster.operator.registered import INSTANCES_SQL
+from steps.cluster.restarts.rejoin import why_not_rejoined
+from steps.cluster.restarts.restart_plan import Method, ServerInstance
 from steps.cluster.topology import Member, Topology
 from steps.cluster.waiting import ClusterSnapshot, wait_until
 from steps.core.errors import StepError, Temporary, VerdictFail

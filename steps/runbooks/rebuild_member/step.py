@@ -10,9 +10,6 @@ import click
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster import client
-from steps.cluster.changes.frame import (
-    DRY_RUN_REFUSED,
-)
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.hold import HeldLock, hold_lock
@@ -27,6 +24,7 @@ from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused
 from steps.core.log import log
 from steps.core.parameters import Text
+from steps.core.report.text import DRY_RUN_REFUSED
 from steps.runbooks.rebuild_member import result, survey, volume
 from steps.runbooks.rebuild_member.plan import (
     NAME,

@@ -9,7 +9,7 @@ import os
 
 from steps.backups.binlogs.impact.counters import highest_ids
 from steps.backups.binlogs.replay.plan import RecoveryPlan
-from steps.backups.dumps.metadata import RestorePlan
+from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.encryption import Keyring
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import Target

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from contextlib import closing
 
-from steps.backups.dumps.metadata import read_plan
+from steps.backups.dump_format.metadata import read_plan
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.load import LOCK_SECONDS, restore_from
 from steps.backups.loading.primary import wait_for_primary

@@ -12,8 +12,8 @@ from steps.backups.binlogs.impact.later_changes import later_column_names
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.binlogs.statements.definition import Definition, create_definition
 from steps.backups.binlogs.statements.statement import parse
-from steps.backups.dumps import ddl_reader
-from steps.backups.dumps.metadata import RestorePlan, TablePlan
+from steps.backups.dump_format import ddl_reader
+from steps.backups.dump_format.metadata import RestorePlan, TablePlan
 from steps.backups.encryption import Keyring
 from steps.backups.swap import old_rows
 from steps.backups.swap.column_pairs import describe_columns, pair_columns

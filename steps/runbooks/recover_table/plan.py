@@ -15,8 +15,8 @@ from steps.backups.binlogs.impact.partial import narrowed
 from steps.backups.binlogs.impact.script import Script
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.binlogs.statements.definition import Definition
-from steps.backups.dumps.metadata import RestorePlan
-from steps.backups.dumps.server_schema import Selection
+from steps.backups.dump_format.metadata import RestorePlan
+from steps.backups.dump_format.server_schema import Selection
 from steps.backups.encryption import Keyring
 from steps.backups.swap.catalog import FOREIGN_KEY, TRIGGER, Attached
 from steps.backups.swap.children import ChildKey

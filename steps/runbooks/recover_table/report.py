@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from steps.backups.binlogs.replay.plan import RecoveryPlan
-from steps.backups.dumps.metadata import RestorePlan, TablePlan
+from steps.backups.dump_format.metadata import RestorePlan, TablePlan
 from steps.backups.swap import children as swap_children
 from steps.backups.swap import old_rows
 from steps.backups.swap.column_pairs import read_pairs

@@ -16,9 +16,9 @@ from steps.backups.binlogs.replay.plan import NotArchivedYet, RecoveryPlan, Reco
 from steps.backups.catalog.leases import hold_backup, read_lease
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.catalog.manifest import MANIFEST
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.metadata import read_plan
+from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS
 from steps.backups.loading.load import RestoreOutputs
 from steps.backups.loading.primary import find_primary, on_primary

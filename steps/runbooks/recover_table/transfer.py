@@ -12,13 +12,13 @@ from steps.backups.catalog.listing import OPERATOR_REQUESTS
 from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.comparison.checksums import checksum_again, checksum_snapshot
 from steps.backups.comparison.inventory import read_inventory
+from steps.backups.dump_format.metadata import RestorePlan, read_plan
+from steps.backups.dump_format.row_reader import SESSION_SQL
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import S3Source
 from steps.backups.dumping.dump import DumpOptions, write_dump
 from steps.backups.dumping.memory import BYTES_PER_CHUNK, MEMORY_MIB, plan_memory
 from steps.backups.dumping.snapshot import take_snapshot
-from steps.backups.dumps.metadata import RestorePlan, read_plan
-from steps.backups.dumps.row_reader import SESSION_SQL
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.source import S3Source
 from steps.backups.encryption import Keyring
 from steps.backups.loading.load import RestoreOutputs, restore_from
 from steps.backups.loading.missing import MissingObjects

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from steps.cluster.changes.frame import numbered, wrapped
 from steps.cluster.repair.plan import SHOWN_CHARACTERS, Outsider, Plan, describe_gtids
 from steps.cluster.repair.state import Survey
-from steps.core.report.text import counted
+from steps.core.report.text import counted, numbered, wrapped
 
 
 def describe_plan(survey: Survey, plan: Plan, archive_note: str, notes: Iterable[str]) -> str:

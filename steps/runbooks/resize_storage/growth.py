@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import abandoning_finalizers, is_ready, is_terminating, name_of, why_not_ready
-from steps.cluster.changes.restart_plan import SERVER_CONTAINER, server_instance
 from steps.cluster.client import Kube
 from steps.cluster.health.read_kube import DF_SECONDS
 from steps.cluster.health.storage import parse_df
 from steps.cluster.operator.data_volumes import DATA_DIRECTORY
+from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, server_instance
 from steps.core.errors import StepError, Temporary, TimedOut, VerdictAborted
 from steps.core.log import log
 from steps.core.polling import now, poll

@@ -5,12 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from steps.clients.kube.pods import is_terminating
-from steps.cluster.changes.frame import DRY_RUN_REFUSED, numbered, wrapped
 from steps.cluster.client import Kube
 from steps.cluster.operator.data_volumes import size_in_spec
 from steps.cluster.resource import Cluster
 from steps.core.errors import Refused
-from steps.core.report.text import DRY_RUN
+from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 from steps.runbooks.resize_storage import stateful_set
 from steps.runbooks.resize_storage.claims import Claim, read_claims, request_size
 from steps.runbooks.resize_storage.sizes import bytes_of, explained

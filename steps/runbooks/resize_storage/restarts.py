@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.pods import backoff_reason, name_of
-from steps.cluster.changes.restart import RestartEvent, reasons_not_to_restart, restart
-from steps.cluster.changes.restart_plan import SPARED, RestartOptions, last_failure, server_instance
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.hold import HeldLock
+from steps.cluster.restarts.restart import RestartEvent, reasons_not_to_restart, restart
+from steps.cluster.restarts.restart_plan import SPARED, RestartOptions, last_failure, server_instance
 from steps.cluster.waiting import read_settled_cluster
 from steps.core.errors import StepError
 from steps.core.log import log

@@ -8,7 +8,6 @@ import click
 
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.cluster import client
-from steps.cluster.changes.frame import refuse_if_stopped, wrapped
 from steps.cluster.client import Kube
 from steps.cluster.locks.hold import HeldLock, hold_lock, lock_refusals
 from steps.cluster.operator.data_volumes import spec_with_size
@@ -21,7 +20,8 @@ from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import Refused, StepError, Temporary, TimedOut
 from steps.core.log import log
 from steps.core.polling import poll
-from steps.core.termination import stop_on_sigterm
+from steps.core.report.text import wrapped
+from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 from steps.runbooks.resize_storage import stateful_set
 from steps.runbooks.resize_storage.claims import request_size
 from steps.runbooks.resize_storage.growth import Growth

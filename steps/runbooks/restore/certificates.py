@@ -14,7 +14,7 @@ from steps.cluster.client import Kube
 from steps.cluster.operator.names import router_tls_secret, servers_service
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.spec.references import exists
-from steps.cluster.spec.source import lookup
+from steps.core.documents import lookup
 from steps.core.log import log
 
 _DEFAULT_TEMPLATE = "{service}.{namespace}.svc.{domain}"

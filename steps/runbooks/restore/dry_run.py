@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from steps.backups.dumps.metadata import NEVER_RESTORED, RestorePlan
+from steps.backups.dump_format.metadata import NEVER_RESTORED, RestorePlan
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.load import check_empty, check_server, check_tables
 from steps.backups.loading.missing import MOST_NAMES

@@ -11,7 +11,7 @@ import click
 from steps.backups.catalog.foreign_dumps import is_foreign
 from steps.backups.catalog.manifest import PHYSICAL
 from steps.backups.catalog.missing_files import from_first_intact
-from steps.backups.dumps.metadata import RestorePlan, read_plan
+from steps.backups.dump_format.metadata import RestorePlan, read_plan
 from steps.backups.like import like, read_source, report_unapplied
 from steps.backups.loading.cloning import MIN_TRANSACTIONS, can_start_alone, is_worth_cloning
 from steps.backups.loading.extensions import has_extensions

@@ -11,8 +11,8 @@ import click
 from steps.backups.catalog.foreign_dumps import BACKUP, find_foreign, is_foreign
 from steps.backups.catalog.leases import FOLDER, read_lease
 from steps.backups.catalog.listing import find_backup, parse_backup, read_catalog, read_head
-from steps.backups.dumps.layout import InvalidDump, backup_prefix
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import InvalidDump, backup_prefix
+from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.rows import Target
 from steps.backups.loading.stored_request import ANNOTATION, CHOSEN, Parameters, decode
 from steps.backups.loading.unfinished import UnfinishedRestore, continued_backup, read_unfinished
@@ -24,9 +24,9 @@ from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.resource import Cluster
 from steps.cluster.restores.scope import parse_tables
-from steps.cluster.spec.source import lookup
 from steps.cluster.topology import read_topology
 from steps.core.declare import option
+from steps.core.documents import lookup
 from steps.core.errors import BadParameters, StepError
 from steps.core.parameters import CLUSTER_NAME
 

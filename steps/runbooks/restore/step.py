@@ -14,7 +14,7 @@ from steps.backups.binlogs.replay.plan import RecoveryTarget
 from steps.backups.catalog.foreign_dumps import BACKUP
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.manifest import NotADump
-from steps.backups.dumps.metadata import read_plan
+from steps.backups.dump_format.metadata import read_plan
 from steps.backups.like import like, planned_servers
 from steps.backups.loading.cloning import LoneServer, grow
 from steps.backups.loading.grants import share_partial_revokes
@@ -32,8 +32,8 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster import client, options
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST
-from steps.cluster.spec.source import lookup
 from steps.core.declare import option, step, target_options
+from steps.core.documents import lookup
 from steps.core.errors import BadParameters, Incomplete, Refused, Temporary
 from steps.core.report.text import counted
 from steps.core.termination import fail_on_sigterm

@@ -11,27 +11,22 @@ import click
 
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
-from steps.cluster.changes.election import election_weights
-from steps.cluster.changes.frame import (
-    DRY_RUN_REFUSED,
-    member_timeout_option,
-    numbered,
-)
-from steps.cluster.changes.restart import RestartEvent, identities, reasons_not_to_restart, restart
-from steps.cluster.changes.restart_plan import Method, Plan, RestartOptions, ceil_to_second, plan, server_instance
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.hold import hold_lock, interrupted_run, lock_refusals
-from steps.cluster.options import allow_restart_outage
+from steps.cluster.options import allow_restart_outage, member_timeout_option
 from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.options import workflow as workflow_option
 from steps.cluster.resource import Cluster
+from steps.cluster.restarts.election import election_weights
+from steps.cluster.restarts.restart import RestartEvent, identities, reasons_not_to_restart, restart
+from steps.cluster.restarts.restart_plan import Method, Plan, RestartOptions, ceil_to_second, plan, server_instance
 from steps.cluster.waiting import ClusterSnapshot, read_cluster, read_settled_cluster
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, StepError, Temporary, VerdictFail
 from steps.core.log import log
 from steps.core.parameters import Text
-from steps.core.report.text import DRY_RUN
+from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered
 from steps.core.report.verdict import count
 from steps.core.termination import stop_on_sigterm
 from steps.drills.options import app_url as app_url_option
@@ -42,7 +37,7 @@ from steps.drills.workload.measure import (
     WorkloadMeasurement,
     endpoint_to_watch,
 )
-from steps.runs.measured import MeasuredRun, measured_output
+from steps.orchestration.measured import MeasuredRun, measured_output
 
 NAME = "rolling-restart"
 """Name of the step, which is also stored as `fault` in the cluster lock."""

@@ -10,7 +10,6 @@ import click
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.password_hash import matches
 from steps.cluster import client
-from steps.cluster.changes.frame import DRY_RUN_REFUSED, numbered, wrapped
 from steps.cluster.client import Kube
 from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
 from steps.cluster.operator.accounts import ARCHIVER, account_for
@@ -24,7 +23,7 @@ from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.polling import now, poll
-from steps.core.report.text import DRY_RUN
+from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 from steps.runbooks.rotate_credentials import plan
 from steps.runbooks.rotate_credentials.plan import NAME, Action, Rotation
 from steps.runbooks.rotate_credentials.routers import restart_routers, router_problem

@@ -15,8 +15,6 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
-from steps.cluster.changes.election import applier_queues, election_weights
-from steps.cluster.changes.set_primary import move_primary
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.config import partial_revokes
 from steps.cluster.credentials import root_credentials
@@ -26,6 +24,8 @@ from steps.cluster.locks.hold import hold_lock, interrupted_run
 from steps.cluster.operator.cloned_servers import ClonedServers
 from steps.cluster.operator.old_volumes import OldVolumes, claim_of
 from steps.cluster.options import dry_run as dry_run_option
+from steps.cluster.restarts.election import applier_queues, election_weights
+from steps.cluster.restarts.set_primary import move_primary
 from steps.cluster.spec import gitops
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.topology import Topology

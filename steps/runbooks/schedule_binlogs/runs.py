@@ -19,8 +19,8 @@ from steps.cluster.waiting import is_being_created
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.registry import find_step
-from steps.runs.manifest import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL, arguments_of
-from steps.runs.schedules.start import ARCHIVE, BACKUP, create_run, new_workflow
+from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL, arguments_of
+from steps.orchestration.schedules.start import ARCHIVE, BACKUP, create_run, new_workflow
 
 REASON_LABEL = "tiphys.dev/binlog-backup"
 """Label shared by all attempts at the same base backup. The number of failed attempts determines the backoff.

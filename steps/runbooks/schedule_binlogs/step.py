@@ -17,9 +17,9 @@ from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
+from steps.orchestration.schedules.idle import set_idle
+from steps.orchestration.schedules.start import ARCHIVE, ScheduleProblem, select_clusters
 from steps.runbooks.schedule_binlogs.runs import ClusterRuns, live_runs
-from steps.runs.schedules.idle import set_idle
-from steps.runs.schedules.start import ARCHIVE, ScheduleProblem, select_clusters
 
 
 @dataclass(frozen=True)

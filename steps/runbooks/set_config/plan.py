@@ -7,8 +7,8 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from steps.clients.mysql.option_file import has_value, loose_settings, merge_settings, same_value, settings_of
-from steps.cluster.changes.frame import WIDTH
 from steps.cluster.config.stored import StoredConfig
+from steps.core.report.text import WIDTH
 from steps.runbooks.set_config.settings import Setting
 
 NARROWEST = 8

@@ -9,8 +9,10 @@ from collections.abc import Callable, Collection, Mapping
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.changes.restart import MemberNotRejoined, RestartEvent, restart
-from steps.cluster.changes.restart_plan import (
+from steps.cluster.client import Kube
+from steps.cluster.locks.hold import expiry_time
+from steps.cluster.restarts.restart import MemberNotRejoined, RestartEvent, restart
+from steps.cluster.restarts.restart_plan import (
     SERVER_CONTAINER,
     SPARED,
     START_SECONDS,
@@ -19,8 +21,6 @@ from steps.cluster.changes.restart_plan import (
     crash_count,
     server_instance,
 )
-from steps.cluster.client import Kube
-from steps.cluster.locks.hold import expiry_time
 from steps.cluster.waiting import ClusterSnapshot, wait_until
 from steps.core.errors import StepError, VerdictAborted
 from steps.core.log import log

@@ -10,13 +10,13 @@ import mysql.connector
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, session
 from steps.clients.mysql.option_file import same_value, settings_of
-from steps.cluster.changes.down_members import suspend_rollback, wait_for_members
-from steps.cluster.changes.restart_plan import START_SECONDS, ServerInstance, server_instance
 from steps.cluster.client import Kube
 from steps.cluster.config import stored as cluster_config
 from steps.cluster.config.stored import StoredConfig
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.cluster_lock import ClusterLock, read_annotation
+from steps.cluster.restarts.down_members import suspend_rollback, wait_for_members
+from steps.cluster.restarts.restart_plan import START_SECONDS, ServerInstance, server_instance
 from steps.cluster.topology import server_addresses
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log

@@ -6,35 +6,30 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
-from steps.backups.dumps.source_settings import TRANSACTION_LIMIT
+from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.option_file import settings_of
 from steps.cluster import client
-from steps.cluster.changes.frame import (
-    member_timeout_option,
-    refuse_if_stopped,
-    wrapped,
-)
-from steps.cluster.changes.restart import reasons_not_to_restart
-from steps.cluster.changes.restart_plan import Method, server_instance, too_few_servers
 from steps.cluster.client import Kube
 from steps.cluster.config import stored as cluster_config
 from steps.cluster.credentials import root_credentials
 from steps.cluster.health.read_servers import read_server
 from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
-from steps.cluster.options import allow_restart_outage
+from steps.cluster.options import allow_restart_outage, member_timeout_option
 from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.options import workflow as workflow_option
+from steps.cluster.restarts.restart import reasons_not_to_restart
+from steps.cluster.restarts.restart_plan import Method, server_instance, too_few_servers
 from steps.cluster.spec import gitops
 from steps.cluster.topology import server_addresses
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.log import log
-from steps.core.report.text import DRY_RUN
+from steps.core.report.text import DRY_RUN, wrapped
 from steps.core.report.verdict import count
-from steps.core.termination import stop_on_sigterm
+from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 from steps.runbooks.set_config.apply import (
     SettingRejected,
     connection_refused,

@@ -10,7 +10,6 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.option_file import settings_of
-from steps.cluster.changes.restart_plan import SERVER_CONTAINER
 from steps.cluster.client import Kube
 from steps.cluster.config import stored as cluster_config
 from steps.cluster.health.config_drift import judge_members_settings
@@ -18,6 +17,7 @@ from steps.cluster.health.finding import OK
 from steps.cluster.health.read_servers import read_server
 from steps.cluster.health.servers import Server
 from steps.cluster.health.storage import quantity
+from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
 from steps.cluster.topology import server_addresses
 from steps.cluster.waiting import ClusterSnapshot
 from steps.runbooks.set_config.plan import COMMAND_LINE, MemberSettings, Plan, config_as_in_spec, config_with_settings

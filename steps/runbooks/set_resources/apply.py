@@ -10,16 +10,16 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.option_file import has_value
-from steps.cluster.changes.restart import RestartEvent, restart
-from steps.cluster.changes.restart_plan import SERVER_CONTAINER, RestartOptions
-from steps.cluster.changes.revisions import outdated_identities, update_revision
 from steps.cluster.client import Kube
 from steps.cluster.config import stored
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.operator.images import pause_updates, resume_updates
 from steps.cluster.operator.resources import server_resources, template_resources, write_resources
-from steps.cluster.spec.source import lookup
+from steps.cluster.restarts.restart import RestartEvent, restart
+from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, RestartOptions
+from steps.cluster.restarts.revisions import outdated_identities, update_revision
 from steps.cluster.waiting import read_cluster
+from steps.core.documents import lookup
 from steps.core.errors import StepError, VerdictAborted
 from steps.core.log import log
 from steps.runbooks.set_resources.buffer_pool import POOL, Pool, config_with_pool, resize_members

@@ -10,7 +10,7 @@ from steps.clients.kube.pods import name_of
 from steps.clients.kube.quantities import amount
 from steps.cluster.client import Kube
 from steps.cluster.operator.resources import Resources
-from steps.cluster.spec.source import lookup
+from steps.core.documents import lookup
 from steps.runbooks.set_resources.sizes import FIELDS, format_amount
 
 

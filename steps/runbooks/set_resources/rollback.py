@@ -6,16 +6,16 @@ from contextlib import suppress
 
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.pods import is_ready, is_terminating, name_of
-from steps.cluster.changes.down_members import suspend_rollback, wait_for_members
-from steps.cluster.changes.restart import RestartEvent, restart
-from steps.cluster.changes.restart_plan import START_SECONDS, RestartOptions, server_instance
-from steps.cluster.changes.revisions import outdated_identities, outdated_pods, update_revision
 from steps.cluster.client import Kube
 from steps.cluster.config import stored
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.record import ClusterLock, read_annotation, rebuild_advice
 from steps.cluster.operator.images import pause_updates, resume_updates
 from steps.cluster.operator.resources import write_resources
+from steps.cluster.restarts.down_members import suspend_rollback, wait_for_members
+from steps.cluster.restarts.restart import RestartEvent, restart
+from steps.cluster.restarts.restart_plan import START_SECONDS, RestartOptions, server_instance
+from steps.cluster.restarts.revisions import outdated_identities, outdated_pods, update_revision
 from steps.cluster.waiting import ClusterSnapshot, read_cluster
 from steps.core.log import log
 from steps.runbooks.set_resources.buffer_pool import config_with_old_pool, resize_members

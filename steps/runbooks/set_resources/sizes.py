@@ -8,7 +8,7 @@ from decimal import Decimal
 
 from steps.clients.kube.quantities import amount
 from steps.cluster.operator.resources import Resources
-from steps.cluster.spec.source import lookup
+from steps.core.documents import lookup
 from steps.core.errors import BadParameters
 
 MIB, GIB = 1 << 20, 1 << 30

@@ -10,33 +10,32 @@ import click
 from steps.clients.kube.quantities import amount
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
-from steps.cluster.changes.frame import DRY_RUN_REFUSED, member_timeout_option, numbered, refuse_if_stopped, wrapped
-from steps.cluster.changes.restart import RestartEvent, reasons_not_to_restart
-from steps.cluster.changes.restart_plan import RestartOptions
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
 from steps.cluster.operator.resources import spec_fragment
-from steps.cluster.options import allow_restart_outage
+from steps.cluster.options import allow_restart_outage, member_timeout_option
 from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.options import workflow as workflow_option
 from steps.cluster.resource import Cluster
+from steps.cluster.restarts.restart import RestartEvent, reasons_not_to_restart
+from steps.cluster.restarts.restart_plan import RestartOptions
 from steps.cluster.spec import gitops
 from steps.cluster.waiting import read_settled_cluster
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, StepError, Temporary, VerdictFail
 from steps.core.log import log
 from steps.core.parameters import Text
-from steps.core.report.text import DRY_RUN
-from steps.core.termination import stop_on_sigterm
+from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
+from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 from steps.drills.workload.measure import RESTART_INTERVAL_SECONDS, MeasuredImpact, WorkloadMeasurement
+from steps.orchestration.measured import MeasuredRun, measured_output
 from steps.runbooks.set_resources.apply import Rollout
 from steps.runbooks.set_resources.plan import Change
 from steps.runbooks.set_resources.rollback import roll_back
 from steps.runbooks.set_resources.runbook import RUNBOOK
 from steps.runbooks.set_resources.sizes import parse_cpu, parse_pool
 from steps.runbooks.set_resources.survey import Request, Survey, survey
-from steps.runs.measured import MeasuredRun, measured_output
 
 FAILURE = "failure"
 """Key in the lock's state for the error that started a rollback. A retry then continues the rollback."""

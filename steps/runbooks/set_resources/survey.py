@@ -7,17 +7,17 @@ from dataclasses import dataclass
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.quantities import amount
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
-from steps.cluster.changes.election import election_weights
-from steps.cluster.changes.restart_plan import RestartOptions, plan, server_instance, too_few_servers
-from steps.cluster.changes.revisions import outdated_pods, update_revision
 from steps.cluster.client import Kube
 from steps.cluster.config import stored
 from steps.cluster.health.read_servers import read_server
 from steps.cluster.health.servers import Server
 from steps.cluster.operator.resources import server_resources, spec_resources, template_resources
-from steps.cluster.spec.source import lookup
+from steps.cluster.restarts.election import election_weights
+from steps.cluster.restarts.restart_plan import RestartOptions, plan, server_instance, too_few_servers
+from steps.cluster.restarts.revisions import outdated_pods, update_revision
 from steps.cluster.topology import server_addresses
 from steps.cluster.waiting import ClusterSnapshot
+from steps.core.documents import lookup
 from steps.runbooks.set_resources.plan import Change, memory_warnings, pool_of, pool_refusals, rounded_pool
 from steps.runbooks.set_resources.quota import quota_refusals, read_quotas
 from steps.runbooks.set_resources.sizes import differences, format_amount, resized

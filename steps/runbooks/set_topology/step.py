@@ -10,14 +10,6 @@ import click
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
-from steps.cluster.changes.frame import (
-    DRY_RUN_REFUSED,
-    findings_option,
-    log_obstacles,
-    numbered,
-    refuse_if_stopped,
-    wrapped,
-)
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.group_mode.plan import ACCEPTABLE, Finding, GroupInventory, Mode, findings, numbering, unaccepted
@@ -25,7 +17,7 @@ from steps.cluster.group_mode.survey import inspect_group
 from steps.cluster.group_mode.switch import roles, to_multi, to_single
 from steps.cluster.locks import cluster_lock, multi_primary
 from steps.cluster.locks.hold import expiry_time
-from steps.cluster.options import accepted_findings, finding_names
+from steps.cluster.options import accepted_findings, finding_names, findings_option, log_obstacles
 from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.options import workflow as workflow_option
 from steps.cluster.topology import Topology, read_topology
@@ -34,8 +26,8 @@ from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.parameters import OBJECT_NAME, Text
 from steps.core.parameters.spelling import duration_seconds
-from steps.core.report.text import DRY_RUN
-from steps.core.termination import stop_on_sigterm
+from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
+from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 from steps.runbooks.set_topology.router_check import write_through
 
 WIDTH = 100

@@ -29,8 +29,8 @@ from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
-from steps.runs.manifest import CLUSTER_LABEL, TEMPLATE_LABEL
-from steps.runs.schedules.start import (
+from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL
+from steps.orchestration.schedules.start import (
     BACKUP,
     COMPARE,
     COMPARE_LABEL,

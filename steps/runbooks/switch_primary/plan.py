@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from steps.cluster.changes.election import MAX_CAUGHT_UP_QUEUE, choose_primary
 from steps.cluster.locks.cluster_lock import ClusterLock, locked_message
+from steps.cluster.restarts.election import MAX_CAUGHT_UP_QUEUE, choose_primary
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import BadParameters, Refused
 

@@ -15,12 +15,6 @@ from steps.clients.kube.pods import is_ready, name_of, why_not_ready
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials
 from steps.cluster import client
-from steps.cluster.changes.election import applier_queues, election_weights
-from steps.cluster.changes.frame import (
-    DRY_RUN_REFUSED,
-    refuse_if_stopped,
-)
-from steps.cluster.changes.set_primary import move_primary, require_settled
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.health.read_facts import read_route
@@ -29,6 +23,8 @@ from steps.cluster.locks.hold import hold_lock, interrupted_run
 from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.options import workflow as workflow_option
 from steps.cluster.primary import primary_session
+from steps.cluster.restarts.election import applier_queues, election_weights
+from steps.cluster.restarts.set_primary import move_primary, require_settled
 from steps.cluster.topology import Topology, read_topology
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.declare import option, parameter, step, target_options
@@ -36,15 +32,15 @@ from steps.core.errors import Refused, StepError, Temporary, TimedOut, VerdictFa
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import poll
-from steps.core.report.text import DRY_RUN
+from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED
 from steps.core.report.verdict import count
-from steps.core.termination import stop_on_sigterm
+from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 from steps.drills.options import app_url as app_url_option
 from steps.drills.options import app_verify_tls as app_verify_tls_option
 from steps.drills.workload.measure import MeasuredImpact, WorkloadMeasurement, endpoint_to_watch
 from steps.drills.workload.verification import clear_unless_diverged
+from steps.orchestration.measured import measured_output
 from steps.runbooks.switch_primary.plan import Candidate, Choice, choose, refusals
-from steps.runs.measured import measured_output
 
 if TYPE_CHECKING:
     from steps.drills.workload.app_endpoint import AppEndpoint

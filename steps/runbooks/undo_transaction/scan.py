@@ -13,7 +13,7 @@ from typing import NamedTuple, NoReturn
 
 from steps.backups.binlogs.statements.query_event import is_begin, read_query
 from steps.backups.binlogs.statements.statement import Statement, parse
-from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS
+from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.binlog.events import HEADER, QUERY, Event, Transaction, event_body
 from steps.clients.mysql.binlog.payload import plain_events
 from steps.clients.mysql.binlog.row_images import (

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING
 
 from steps.backups.physical.seeding.requirements import version_problems
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.changes.election import election_weights
-from steps.cluster.changes.restart import reasons_not_to_restart
-from steps.cluster.changes.restart_plan import SERVER_CONTAINER, restart_order, too_few_servers
 from steps.cluster.client import Kube
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.operator import version as operator_version
 from steps.cluster.operator.images import ROUTER_CONTAINER, STRATEGY_ANNOTATION, tags, template_tag
 from steps.cluster.options import accepted_findings
+from steps.cluster.restarts.election import election_weights
+from steps.cluster.restarts.restart import reasons_not_to_restart
+from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, restart_order, too_few_servers
 from steps.cluster.version_path import Version, lowest, parse, upgrade_path
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import BadParameters, StepError

@@ -14,16 +14,16 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.changes.down_members import suspend_rollback, wait_for_members
-from steps.cluster.changes.restart import restart
-from steps.cluster.changes.restart_plan import SERVER_CONTAINER, SPARED, Method, RestartOptions, server_instance
-from steps.cluster.changes.revisions import REVISION_LABEL
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.cluster_lock import ClusterLock, read_annotation
 from steps.cluster.locks.record import rebuild_advice
 from steps.cluster.operator.images import ROUTER_CONTAINER, has_run, resume_updates, tag, template_tag
 from steps.cluster.operator.names import router_deployment
+from steps.cluster.restarts.down_members import suspend_rollback, wait_for_members
+from steps.cluster.restarts.restart import restart
+from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, SPARED, Method, RestartOptions, server_instance
+from steps.cluster.restarts.revisions import REVISION_LABEL
 from steps.cluster.version_path import Back
 from steps.cluster.waiting import ClusterSnapshot, read_cluster, wait_until
 from steps.core.errors import Refused, StepError, Temporary, TimedOut

@@ -13,21 +13,22 @@ from steps.backups.status.backups import catalog_or_error
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
-from steps.cluster.changes.frame import (
-    findings_option,
-    log_obstacles,
-    member_timeout_option,
-)
-from steps.cluster.changes.restart_plan import SERVER_CONTAINER, SPARED, Method, RestartOptions, server_instance
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run
 from steps.cluster.operator.images import resume_updates, tags
-from steps.cluster.options import allow_restart_outage, finding_names
+from steps.cluster.options import (
+    allow_restart_outage,
+    finding_names,
+    findings_option,
+    log_obstacles,
+    member_timeout_option,
+)
 from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.options import workflow as workflow_option
 from steps.cluster.resource import Cluster
+from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, SPARED, Method, RestartOptions, server_instance
 from steps.cluster.spec import gitops
 from steps.cluster.spec.innodbcluster import VERSION, release_of
 from steps.cluster.waiting import ClusterSnapshot, read_cluster
@@ -38,6 +39,7 @@ from steps.core.parameters import Text
 from steps.core.report.verdict import count
 from steps.core.termination import stop_on_sigterm
 from steps.drills.workload.measure import RESTART_INTERVAL_SECONDS, WorkloadMeasurement
+from steps.orchestration.measured import measured_output
 from steps.runbooks.upgrade_cluster.compatibility import ACCEPTABLE
 from steps.runbooks.upgrade_cluster.plan import Plan
 from steps.runbooks.upgrade_cluster.preflight import UpgradeRequest, parse_request, preflight
@@ -46,7 +48,6 @@ from steps.runbooks.upgrade_cluster.roll import RollingUpgrade
 from steps.runbooks.upgrade_cluster.rollback import NAME, ROLLBACK_FAILED, try_rollback
 from steps.runbooks.upgrade_cluster.summary import RunSummary
 from steps.runbooks.upgrade_cluster.survey import server_versions
-from steps.runs.measured import measured_output
 
 if TYPE_CHECKING:
     from steps.backups.catalog.listing import Catalog

@@ -6,9 +6,9 @@ import textwrap
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from steps.cluster.changes.restart import RestartEvent
+from steps.cluster.restarts.restart import RestartEvent
 from steps.drills.workload.measure import MeasuredImpact, WorkloadMeasurement
-from steps.runs.measured import MeasuredRun
+from steps.orchestration.measured import MeasuredRun
 
 
 @dataclass

@@ -10,11 +10,11 @@ from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.comparison.definitions import compare_definitions
 from steps.backups.comparison.inventory import compare_accounts
-from steps.backups.dumps.ddl_reader import create_table
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.metadata import read_plan
-from steps.backups.dumps.source import S3Source, Source, read_all
-from steps.backups.dumps.stored_columns import zoned_columns
+from steps.backups.dump_format.ddl_reader import create_table
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.metadata import read_plan
+from steps.backups.dump_format.source import S3Source, Source, read_all
+from steps.backups.dump_format.stored_columns import zoned_columns
 from steps.backups.loading.load import release_of
 from steps.backups.loading.primary import wait_for_primary
 from steps.backups.loading.rows import Target

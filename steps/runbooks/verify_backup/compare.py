@@ -16,8 +16,8 @@ from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.catalog.listing import Backup
 from steps.backups.comparison.checksums import checksum_again
 from steps.backups.comparison.inventory import ObjectName, TableVersion, read_inventory
-from steps.backups.dumps.row_reader import SESSION_SQL
-from steps.backups.dumps.server_schema import Selection
+from steps.backups.dump_format.row_reader import SESSION_SQL
+from steps.backups.dump_format.server_schema import Selection
 from steps.backups.loading.load import release_of
 from steps.backups.loading.rows import Target
 from steps.backups.scratch.records import Comparison, Difference

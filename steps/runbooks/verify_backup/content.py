@@ -10,15 +10,15 @@ from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 
 from steps.backups.catalog.manifest import File, Manifest
-from steps.backups.dumps import layout
-from steps.backups.dumps.ddl_reader import create_table
-from steps.backups.dumps.histograms import read_histograms
-from steps.backups.dumps.metadata import RestorePlan, TablePlan
-from steps.backups.dumps.reread import reread_chunk
-from steps.backups.dumps.row_reader import SESSION_SQL
-from steps.backups.dumps.server_schema import read_libraries
-from steps.backups.dumps.source import Source, read_all
-from steps.backups.dumps.stored_columns import differing_columns, zoned_columns
+from steps.backups.dump_format import layout
+from steps.backups.dump_format.ddl_reader import create_table
+from steps.backups.dump_format.histograms import read_histograms
+from steps.backups.dump_format.metadata import RestorePlan, TablePlan
+from steps.backups.dump_format.reread import reread_chunk
+from steps.backups.dump_format.row_reader import SESSION_SQL
+from steps.backups.dump_format.server_schema import read_libraries
+from steps.backups.dump_format.source import Source, read_all
+from steps.backups.dump_format.stored_columns import differing_columns, zoned_columns
 from steps.backups.loading.objects import missing_accounts, restorable_accounts
 from steps.backups.loading.rows import Target
 from steps.backups.scratch.records import ObjectCounts, TableResult

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field, replace
 from steps.backups.comparison.checksums import TableChecksums
 from steps.backups.comparison.definitions import describe_difference, normalize
 from steps.backups.comparison.inventory import PASSWORD_HASH, Inventory, ObjectName
-from steps.backups.dumps.ddl_reader import Statement
-from steps.backups.dumps.key_ranges import KeyRange
+from steps.backups.dump_format.ddl_reader import Statement
+from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.loading.adapt import with_reads_sql_data, without_place
 from steps.backups.loading.grants import object_of_grant
 from steps.backups.scratch.records import Difference

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.manifest import MANIFEST, File, Manifest
-from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.scratch.records import (
     OBJECTS,
     Damage,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from steps.backups.dumps.metadata import TablePlan
+from steps.backups.dump_format.metadata import TablePlan
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding.baseline import read_baseline
 from steps.backups.scratch.records import DataResult, TableResult, VerificationRequest, now

@@ -19,7 +19,7 @@ from steps.backups.binlogs.archive.documents import FOLDER
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import find_backup, parse_time
 from steps.backups.catalog.manifest import FORMAT, MANIFEST, Manifest, is_physical_manifest
-from steps.backups.dumps.layout import InvalidDump, loads
+from steps.backups.dump_format.layout import InvalidDump, loads
 from steps.backups.encryption import Cipher, DecryptionError, Keyring
 from steps.backups.scratch.cluster import scratch_name
 from steps.backups.scratch.records import ORDER, UserQuery, VerificationRequest, now, seconds_between

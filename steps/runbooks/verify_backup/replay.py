@@ -18,7 +18,7 @@ from steps.backups.binlogs.members import read_logs
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import Backup, finished_backups
 from steps.backups.catalog.manifest import MANIFEST, Manifest
-from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.loading.primary import wait_for_primary
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding.baseline import as_cloned, read_baseline

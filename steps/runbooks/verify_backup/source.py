@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 
 from steps.backups.comparison.checksums import TableChecksums, checksum_snapshot
 from steps.backups.comparison.inventory import Inventory, ObjectName, TableVersion, read_inventory, read_versions
+from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dumping.snapshot import ServerBusy, take_snapshot
 from steps.backups.dumping.source_member import choose_source
-from steps.backups.dumps.server_schema import Selection
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.topology import QUEUES_SQL, Member, majority_topology, read_views

@@ -15,10 +15,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from steps.backups.dump_format import server_schema
+from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dumping.dump import DumpOptions, write_dump
 from steps.backups.dumping.snapshot import take_snapshot
-from steps.backups.dumps import server_schema
-from steps.backups.dumps.server_schema import Selection
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, unquoted
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from steps.backups.catalog.manifest import MANIFEST
-from steps.backups.dumps import layout
-from steps.backups.dumps.source import S3Source, Source, Stream
+from steps.backups.dump_format import layout
+from steps.backups.dump_format.source import S3Source, Source, Stream
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import SERVER_PORT, Credentials

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from steps.backups.dumps.source_settings import INITIAL
+from steps.backups.dump_format.source_settings import INITIAL
 from steps.clients.mysql.option_file import settings_of
 from steps.core.termination import skip_collection_at_exit
 from tiphys.local.containers.helper import log_event, options

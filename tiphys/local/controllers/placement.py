@@ -14,7 +14,7 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.quantities import amount
-from steps.cluster.spec.source import lookup
+from steps.core.documents import lookup
 from tiphys.local.api.label_selectors import requirement_met, selects
 from tiphys.local.api.objects import condition, controller_of, is_deleted, is_finished, labels
 

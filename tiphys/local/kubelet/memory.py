@@ -9,7 +9,7 @@ from pathlib import Path
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.quantities import amount
-from steps.cluster.spec.source import lookup
+from steps.core.documents import lookup
 from tiphys.local.kubelet.runtime import ContainerProcess
 
 SAMPLE_SECONDS = 0.5

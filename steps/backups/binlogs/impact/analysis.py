@@ -20,10 +20,10 @@ from steps.backups.binlogs.impact.stored_columns import StoredColumns
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.binlogs.statements.query_event import is_begin, read_query
 from steps.backups.binlogs.statements.statement import parse
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.metadata import RestorePlan, read_plan
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.metadata import RestorePlan, read_plan
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.binlog.events import QUERY, BinlogReader, Transaction
 from steps.clients.mysql.binlog.payload import plain_events

@@ -10,8 +10,8 @@ from steps.backups.binlogs.statements.accounts import parse_account_change
 from steps.backups.binlogs.statements.columns import read_charset
 from steps.backups.binlogs.statements.definition import create_definition
 from steps.backups.binlogs.statements.statement import parse
-from steps.backups.dumps import ddl_reader
-from steps.backups.dumps.metadata import RestorePlan, TablePlan
+from steps.backups.dump_format import ddl_reader
+from steps.backups.dump_format.metadata import RestorePlan, TablePlan
 from steps.clients.mysql.tokens import Name
 
 Missing = Collection[tuple[str, str]]

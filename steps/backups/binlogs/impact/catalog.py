@@ -9,7 +9,7 @@ from typing import NamedTuple
 from steps.backups.binlogs.impact.differences import RowDifferences
 from steps.backups.binlogs.impact.script import Cause, Conflict, Position, Script
 from steps.backups.binlogs.statements.definition import Definition, ForeignKey
-from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS, Selection
+from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS, Selection
 from steps.clients.mysql.gtid import Gtid
 from steps.clients.mysql.tokens import Name
 

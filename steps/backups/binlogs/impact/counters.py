@@ -14,7 +14,7 @@ from steps.backups.binlogs.impact.script import Position, Script
 from steps.backups.binlogs.impact.statements import Statements
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.binlogs.statements.query_event import is_begin, read_query
-from steps.backups.dumps.metadata import RestorePlan
+from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.binlog.events import QUERY, BinlogReader, Transaction
 from steps.clients.mysql.binlog.payload import plain_events

@@ -8,8 +8,8 @@ from dataclasses import replace
 
 from steps.backups.binlogs.impact.catalog import Catalog, Table
 from steps.backups.binlogs.statements.definition import ForeignKey
-from steps.backups.dumps.metadata import RestorePlan, SchemaPlan
-from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS
+from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan
+from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.binlog.events import Event
 from steps.clients.mysql.binlog.row_images import CASCADES_LOGGED, flags_of
 from steps.clients.mysql.binlog.rows import ROW_EVENTS, TableMap

@@ -8,7 +8,7 @@ from datetime import datetime
 from steps.backups.binlogs.impact.script import SettingUse
 from steps.backups.binlogs.statements.accounts import Account, AccountChange, parse_account_change
 from steps.backups.binlogs.statements.statement import Statement, parse
-from steps.backups.dumps import ddl_reader
+from steps.backups.dump_format import ddl_reader
 from steps.clients.mysql.tokens import Name
 
 _ROUTINES = ("PROCEDURE", "FUNCTION")

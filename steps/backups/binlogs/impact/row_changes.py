@@ -9,7 +9,7 @@ from steps.backups.binlogs.impact.catalog import Catalog, Step, Table
 from steps.backups.binlogs.impact.differences import Values, key_of, keys_of
 from steps.backups.binlogs.impact.script import OMIT_ROWS, UNCHANGED, RowRule
 from steps.backups.binlogs.statements.definition import Definition, ForeignKey
-from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS
+from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.binlog.events import Event
 from steps.clients.mysql.binlog.row_images import CASCADES_LOGGED, Row, flags_of, read_rows
 from steps.clients.mysql.binlog.rows import ROW_EVENTS, TableMap

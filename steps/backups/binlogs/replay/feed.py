@@ -19,7 +19,7 @@ from steps.backups.binlogs.impact.script import Position, Script
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.binlogs.statements.accounts import parse_account_change
 from steps.backups.binlogs.statements.statement import parse
-from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS, Selection
+from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS, Selection
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.binlog.events import CHECKSUM_BYTES, HEADER, MAGIC, QUERY, ROTATE, BinlogReader, Event
 from steps.clients.mysql.binlog.protocol import SERVER_ID

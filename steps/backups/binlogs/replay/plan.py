@@ -22,7 +22,7 @@ from steps.backups.binlogs.archive.piece_file import cipher_of, open_piece
 from steps.backups.binlogs.archive.prefetch import fetch_pieces
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of, is_confirmed, span_of
 from steps.backups.catalog.listing import FAIL, Backup
-from steps.backups.dumps.metadata import RestorePlan
+from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name

@@ -10,7 +10,7 @@ from ipaddress import ip_network
 
 from steps.backups.physical.donor import Networks
 from steps.clients.kube.api import Object
-from steps.cluster.spec.source import lookup
+from steps.core.documents import lookup
 from steps.core.errors import BadParameters
 
 SETTING, VARIABLE = "clone-networks", "TIPHYS_CLONE_NETWORKS"

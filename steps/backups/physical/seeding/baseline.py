@@ -16,11 +16,11 @@ from typing import Any
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.catalog.listing import Backup
 from steps.backups.catalog.manifest import Manifest
-from steps.backups.dumps import ddl_writer, layout
-from steps.backups.dumps.ddl_reader import table_shape
-from steps.backups.dumps.metadata import RestorePlan, SchemaPlan, TablePlan, ViewPlan
-from steps.backups.dumps.server_schema import Selection, read_accounts, read_schemas
-from steps.backups.dumps.source_settings import SourceSettings
+from steps.backups.dump_format import ddl_writer, layout
+from steps.backups.dump_format.ddl_reader import table_shape
+from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan, TablePlan, ViewPlan
+from steps.backups.dump_format.server_schema import Selection, read_accounts, read_schemas
+from steps.backups.dump_format.source_settings import SourceSettings
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.restores.state import SCHEMA

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 
 from steps.backups.catalog.listing import Backup, parse_backup, read_catalog, read_head
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.source import S3Source
 from steps.backups.like import read_source, sized_like
 from steps.backups.physical.seeding.requirements import mycnf_of, refusal, version_of
 from steps.backups.physical.seeding.seed import obstacles, seeded_from

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from steps.cluster.changes.restart import reasons_not_to_restart
+from steps.cluster.restarts.restart import reasons_not_to_restart
 from steps.cluster.waiting import read_cluster
 from steps.drills.faults.drain.eviction import Eviction
 from steps.drills.faults.drain.inventory import NodeInventory

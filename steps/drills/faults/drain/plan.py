@@ -6,14 +6,12 @@ import textwrap
 from collections.abc import Iterator, Sequence
 
 from steps.cluster.policy.settings import SETTINGS
-from steps.core.report.text import DRY_RUN, join_names
+from steps.core.report.text import DRY_RUN, WIDTH, join_names
 from steps.core.report.verdict import count
 from steps.drills.faults.drain.eviction import FINISHED, MARGIN_SECONDS, OWN_STEP, Action, Decision, servers_that_wait
 from steps.drills.faults.drain.inventory import DrainOptions, NodeInventory
 from steps.drills.guards import ALLOWED_LABEL, DrillFacts
 
-WIDTH = 80
-"""Line width of the plan, which fits a default terminal."""
 LABEL = 11
 """Width of the label column in the drain plan."""
 FEW = 3

@@ -15,9 +15,9 @@ from typing import Any
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.catalog.origin import origin_fields
+from steps.backups.dump_format.layout import InvalidDump, backup_prefix, dumps
+from steps.backups.dump_format.source_settings import SourceSettings, read_settings
 from steps.backups.dumping.watchdog import SnapshotLost
-from steps.backups.dumps.layout import InvalidDump, backup_prefix, dumps
-from steps.backups.dumps.source_settings import SourceSettings, read_settings
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session

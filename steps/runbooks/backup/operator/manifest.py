@@ -14,11 +14,11 @@ from typing import IO, Any, cast
 import zstandard
 
 from steps.backups.catalog.manifest import MANIFEST, File, Manifest
-from steps.backups.dumps import layout
-from steps.backups.dumps.layout import ENTRY, SUFFIX, InvalidDump, chunk_length
-from steps.backups.dumps.metadata import RestorePlan, read_plan
-from steps.backups.dumps.source import S3Source, Source, Stream, read_all
-from steps.backups.dumps.source_settings import SourceSettings
+from steps.backups.dump_format import layout
+from steps.backups.dump_format.layout import ENTRY, SUFFIX, InvalidDump, chunk_length
+from steps.backups.dump_format.metadata import RestorePlan, read_plan
+from steps.backups.dump_format.source import S3Source, Source, Stream, read_all
+from steps.backups.dump_format.source_settings import SourceSettings
 from steps.clients.kube.installation import installation_id
 from steps.clients.mysql.connection import quoted
 from steps.clients.s3.bucket import Bucket

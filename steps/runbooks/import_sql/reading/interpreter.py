@@ -9,7 +9,7 @@ import re
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 
-from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS
+from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.tokens import Cursor, Name
 from steps.runbooks.import_sql.reading import programs, tables
 from steps.runbooks.import_sql.reading.model import (

@@ -1,0 +1,298 @@
+"""Reads the schemas, tables, views, stored programs and accounts that a backup will contain."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
+from functools import cached_property
+from typing import Any
+
+from steps.backups.dump_format.columns import COLUMN_PARTS, Column, as_text, parse_columns, primary_key_of
+from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.name_pattern import NamePattern, quote_if_needed, suggestion
+from steps.cluster.operator.accounts import FIXED_NAMES, is_internal
+from steps.cluster.operator.names import METADATA
+from steps.cluster.restores.scope import ExistingObjects
+from steps.core.errors import BadParameters
+
+SYSTEM_SCHEMAS = (
+    "information_schema",
+    "mysql",
+    METADATA,
+    f"{METADATA}_bkp",
+    f"{METADATA}_previous",
+    "ndbinfo",
+    "performance_schema",
+    "sys",
+    "tiphys",
+)
+"""Internal schemas of MySQL, the operator and Tiphys. They are not backed up, because every cluster has its own."""
+SYSTEM_USERS = FIXED_NAMES
+
+TABLES_PER_QUERY = 200
+"""Maximum number of tables per `information_schema` query, because a schema may have tens of thousands of tables."""
+
+_RowsByTable = dict[str, list[tuple[Any, ...]]]
+
+
+@dataclass(frozen=True)
+class Selection:
+    """The objects to back up, as ``schema`` and ``schema.table`` patterns (see `NamePattern`).
+
+    Attributes:
+        include: Patterns to include, or empty for everything.
+        exclude: Patterns to exclude. They take precedence over `include`.
+        exclude_users: Patterns of user names to exclude in addition to the system accounts.
+        system_schemas: Schemas that are always excluded.
+        operator_accounts: Names of the operator's and the Routers' accounts, or empty if they are unknown.
+    """
+
+    include: tuple[str, ...] = ()
+    exclude: tuple[str, ...] = ()
+    exclude_users: tuple[str, ...] = ()
+    system_schemas: tuple[str, ...] = SYSTEM_SCHEMAS
+    operator_accounts: tuple[str, ...] = field(default=(), kw_only=True)
+
+    @cached_property
+    def _included(self) -> tuple[NamePattern, ...]:
+        return tuple(map(NamePattern, self.include))
+
+    @cached_property
+    def _excluded(self) -> tuple[NamePattern, ...]:
+        return tuple(map(NamePattern, self.exclude))
+
+    def table(self, schema: str, table: str) -> bool:
+        included = not self.include or any(p.has_table(schema, table) for p in self._included)
+        return included and not any(p.has_table(schema, table) for p in self._excluded)
+
+    def schema(self, schema: str) -> bool:
+        """Return whether at least part of a schema is selected."""
+        included = not self.include or any(p.may_have_table_of(schema) for p in self._included)
+        return included and not any(p.has_schema(schema) for p in self._excluded)
+
+    def whole_schema(self, schema: str) -> bool:
+        """Return whether the schema is selected as a whole, as opposed to only some of its tables."""
+        return self.schema(schema) and (not self.include or any(p.has_schema(schema) for p in self._included))
+
+    def user(self, name: str) -> bool:
+        return not is_internal(name, self.operator_accounts) and not any(
+            fnmatchcase(name, p) for p in self.exclude_users
+        )
+
+
+@dataclass(frozen=True)
+class TableInfo:
+    """A table's metadata from information_schema.
+
+    Attributes:
+        rows: Estimated row count.
+        row_bytes: Estimated row size.
+        columns: All columns, including generated ones.
+        key: Names of the primary key columns.
+        read_order: The primary key columns if rows can be read in key order, otherwise empty.
+        has_key: Whether the table has a primary key, or a unique key on NOT NULL columns.
+        triggers: Trigger names, in creation order for each event and timing.
+        partitions: Estimated row count of each partition, or of each subpartition if there are any.
+    """
+
+    schema: str
+    name: str
+    engine: str
+    rows: int
+    row_bytes: int
+    columns: list[Column]
+    key: list[str] = field(default_factory=list)
+    read_order: tuple[Column, ...] = ()
+    has_key: bool = True
+    triggers: list[str] = field(default_factory=list)
+    partitions: dict[str, int] = field(default_factory=dict)
+
+    @property
+    def stored_columns(self) -> list[Column]:
+        """The columns whose values are dumped. Generated columns are recomputed during a restore."""
+        return [column for column in self.columns if not column.generated]
+
+
+@dataclass(frozen=True)
+class SchemaInfo:
+    """A schema and the objects in it."""
+
+    name: str
+    tables: list[TableInfo]
+    views: list[str]
+    events: list[str]
+    functions: list[str]
+    procedures: list[str]
+    libraries: list[str] = field(default_factory=list)
+    broken_views: list[str] = field(default_factory=list)
+    """Views that reference missing objects and therefore cannot be recreated."""
+
+
+def read_schemas(connection: Connection, selection: Selection) -> list[SchemaInfo]:
+    """Read the selected schemas and their objects, sorted by name."""
+    names = [str(row[0]) for row in query(connection, "SELECT schema_name FROM information_schema.schemata ORDER BY 1")]
+    selected = [name for name in names if name.lower() not in selection.system_schemas and selection.schema(name)]
+    column_cache: dict[Column, Column] = {}
+    schemas = [_schema(connection, name, selection, column_cache) for name in selected]
+    return [schema for schema in schemas if schema.tables or schema.views or selection.whole_schema(schema.name)]
+
+
+def check_include(catalog: list[SchemaInfo], selection: Selection, there: ExistingObjects | None = None) -> None:
+    """Verify that every literal name in `include` exists, and that at least one include pattern matches.
+
+    Args:
+        catalog: The schemas that the selection matched.
+        there: All objects on the server, which are used to suggest similar names.
+
+    Raises:
+        BadParameters: A name does not exist, or nothing matches. Without this error, the backup would succeed but lack
+            the requested data.
+    """
+    if not selection.include:
+        return
+    tables = [(schema.name, item) for schema in catalog for item in (*(t.name for t in schema.tables), *schema.views)]
+    patterns = [NamePattern(p) for p in selection.include]
+    unmatched = [
+        p.text
+        for p in patterns
+        if not any(p.has_schema(schema.name) for schema in catalog) and not any(p.has_table(*item) for item in tables)
+    ]
+    unmatched_names = [p.text for p in patterns if p.text in unmatched and p.is_name]
+    if unmatched_names or len(unmatched) == len(patterns):
+        names = [(schema,) for schema in there.schemas] + [*there.tables] if there else []
+        known = sorted(quote_if_needed(*item) for item in names if item[0] not in selection.system_schemas)
+        raise BadParameters(
+            f"include lists {', '.join(unmatched_names or unmatched)}, but no such schema, table or view exists, or "
+            "it is excluded. Correct include, or omit it to back up everything."
+            + suggestion(unmatched_names or unmatched, known)
+        )
+
+
+def _schema(
+    connection: Connection, schema: str, selection: Selection, column_cache: dict[Column, Column]
+) -> SchemaInfo:
+    rows = query(
+        connection,
+        "SELECT table_name, table_type, engine, table_rows, avg_row_length FROM information_schema.tables"
+        " WHERE table_schema = %s ORDER BY 1",
+        [schema],
+    )
+    rows = [row for row in rows if selection.table(schema, str(row[0]))]
+    views = [str(row[0]) for row in rows if row[1] == "VIEW"]
+    # A view is broken if the server lists no columns for it.
+    sql = "SELECT DISTINCT table_name FROM information_schema.columns WHERE table_schema = %s"
+    valid_views = {str(row[0]) for row in query(connection, sql, [schema])} if views else set()
+    routines = _names(connection, schema, "routine_name, routine_type", "routines", "routine_schema", "1")
+    return SchemaInfo(
+        name=schema,
+        tables=_tables(connection, schema, [row for row in rows if row[1] == "BASE TABLE"], column_cache),
+        views=[view for view in views if view in valid_views],
+        broken_views=[view for view in views if view not in valid_views],
+        events=[row[0] for row in _names(connection, schema, "event_name", "events", "event_schema", "1")],
+        functions=[name for name, kind in routines if kind == "FUNCTION"],
+        procedures=[name for name, kind in routines if kind == "PROCEDURE"],
+        libraries=read_libraries(connection, schema),
+    )
+
+
+def read_libraries(connection: Connection, schema: str) -> list[str]:
+    """Return the names of a schema's stored libraries, such as JavaScript ones. They require MySQL 9.2 or later."""
+    exists_sql = "SELECT 1 FROM information_schema.tables WHERE table_schema = 'information_schema' AND table_name = %s"
+    if not query(connection, exists_sql, ["LIBRARIES"]):
+        return []
+    return [row[0] for row in _names(connection, schema, "library_name", "libraries", "library_schema", "1")]
+
+
+def _names(
+    connection: Connection, schema: str, columns: str, table: str, where: str, order: str
+) -> list[tuple[str, ...]]:
+    """Select columns from an information_schema table for one schema."""
+    sql = f"SELECT {columns} FROM information_schema.{table} WHERE {where} = %s ORDER BY {order}"
+    return [tuple(str(value) for value in row) for row in query(connection, sql, [schema])]
+
+
+def _tables(
+    connection: Connection, schema: str, rows: list[tuple[Any, ...]], known: dict[Column, Column]
+) -> list[TableInfo]:
+    """Read the metadata of tables in batches.
+
+    Args:
+        rows: Name, type, engine, row count and row size of each table.
+        known: Cache of columns. Sharing identical columns saves memory if there are thousands of similar tables.
+    """
+    tables: list[TableInfo] = []
+    for start in range(0, len(rows), TABLES_PER_QUERY):
+        batch = rows[start : start + TABLES_PER_QUERY]
+        facts = _TableFacts(connection, schema, [str(row[0]) for row in batch])
+        tables += [facts.table(row, known) for row in batch]
+    return tables
+
+
+class _TableFacts:
+    """The information_schema rows for a batch of tables in one schema."""
+
+    def __init__(self, connection: Connection, schema: str, tables: list[str]) -> None:
+        self.schema = schema
+
+        def read(columns: str, source: str, order: str, owner: str = "table_name", where: str = "") -> _RowsByTable:
+            rows: _RowsByTable = {table: [] for table in tables}
+            schema_column = "event_object_schema" if owner == "event_object_table" else "table_schema"
+            names = ", ".join(["%s"] * len(tables))
+            sql = (
+                f"SELECT {owner}, {columns} FROM information_schema.{source}"
+                f" WHERE {schema_column} = %s AND {owner} IN ({names})"
+            )
+            for table, *row in query(connection, f"{sql}{where} ORDER BY {order}", [schema, *tables]):
+                rows[str(table)].append(tuple(row))
+            return rows
+
+        self._columns = read(COLUMN_PARTS, "columns", "ordinal_position")
+        self._indexes = read(
+            "index_name, column_name, nullable, sub_part, collation",
+            "statistics",
+            "index_name, seq_in_index",
+            where=" AND non_unique = 0",
+        )
+        self._partitions = read(
+            "COALESCE(subpartition_name, partition_name), table_rows",
+            "partitions",
+            "partition_ordinal_position, subpartition_ordinal_position",
+            where=" AND partition_name IS NOT NULL",
+        )
+        order = "event_manipulation, action_timing, action_order"
+        self._triggers = read("trigger_name", "triggers", order, owner="event_object_table")
+
+    def table(self, row: tuple[Any, ...], known: dict[Column, Column]) -> TableInfo:
+        """Build a `TableInfo` from a table's row in `information_schema.tables` and its prefetched metadata."""
+        name = str(row[0])
+        columns = [known.setdefault(column, column) for column in parse_columns(self._columns[name])]
+        indexes = self._indexes[name]
+        # A unique index cannot serve as the primary key if it has a nullable column or a functional key part.
+        # For a functional key part, the column name is NULL.
+        nullable = {str(index) for index, column, null, _, _ in indexes if null == "YES" or column is None}
+        primary = [(column, part, direction) for index, column, _, part, direction in indexes if index == "PRIMARY"]
+        return TableInfo(
+            schema=self.schema,
+            name=name,
+            engine=str(row[2]),
+            rows=int(row[3] or 0),
+            row_bytes=int(row[4] or 0),
+            columns=columns,
+            key=[str(column) for column, _, _ in primary],
+            read_order=primary_key_of(primary, columns),
+            has_key=any(str(entry[0]) not in nullable for entry in indexes),
+            triggers=[str(entry[0]) for entry in self._triggers[name]],
+            partitions={str(part): int(count or 0) for part, count in self._partitions[name]},
+        )
+
+
+def read_accounts(connection: Connection, selection: Selection) -> list[tuple[str, str]]:
+    """Return the selected accounts as (user, host)."""
+    rows = query(connection, "SELECT user, host FROM mysql.user ORDER BY user, host")
+    return [(as_text(user), as_text(host)) for user, host in rows if selection.user(as_text(user))]
+
+
+def read_enabled_events(connection: Connection) -> frozenset[tuple[str, str]]:
+    """Return the enabled events on a server as (schema, name)."""
+    rows = query(connection, "SELECT event_schema, event_name FROM information_schema.events WHERE status = 'ENABLED'")
+    return frozenset((str(schema), str(name)) for schema, name in rows)

@@ -1,0 +1,149 @@
+"""A common interface for reading a dump from a local directory or an S3 prefix."""
+
+from __future__ import annotations
+
+import io
+import os
+import threading
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Protocol
+
+from steps.backups.catalog.manifest import MANIFEST
+from steps.backups.dump_format.layout import loads
+from steps.backups.encryption import Cipher, Keyring, read_to_end
+from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.download import ObjectStream
+from steps.core.errors import StepError
+from steps.core.log import log
+
+
+class Stream(Protocol):
+    def read(self, size: int, /) -> bytes:
+        """Return up to `size` bytes, or no bytes at the end of the stream."""
+        ...
+
+    def close(self) -> None: ...
+
+
+class Source(Protocol):
+    """Thread-safe read access to the files of one dump."""
+
+    place: str
+    """The dump's location for messages: a directory path or ``s3://bucket/prefix``."""
+
+    def files(self) -> Mapping[str, int]:
+        """Return the stored size in bytes of each file, by name."""
+        ...
+
+    def open(self, name: str) -> Stream:
+        """Open a file. An encrypted file is decrypted and authenticated as it is read."""
+        ...
+
+
+def read_all(source: Source, name: str) -> bytes:
+    """Read a small file into memory."""
+    return _read_and_close(source.open(name))
+
+
+def _read_and_close(stream: Stream) -> bytes:
+    try:
+        return read_to_end(stream)
+    finally:
+        stream.close()
+
+
+class _DecryptingSource:
+    """Base class for reading a dump's files. If the dump is encrypted, files are decrypted as they are read."""
+
+    place: str
+
+    def __init__(self, keyring: Keyring | None = None) -> None:
+        self._lock, self._keyring = threading.Lock(), keyring
+        self._manifest: bytes | None = None
+        self._cipher: Cipher | None = None
+
+    def open(self, name: str) -> Stream:
+        """Open a file, decrypting it if necessary. Raise StepError if the file or its encryption key is missing."""
+        manifest, cipher = self._manifest_and_cipher()
+        if name == MANIFEST and manifest:
+            return io.BytesIO(manifest)
+        stored = self._open(name)
+        return stored if cipher is None else cipher.open(name, stored)
+
+    def _open(self, name: str) -> Stream:
+        raise NotImplementedError
+
+    def _manifest_and_cipher(self) -> tuple[bytes, Cipher | None]:
+        """Return ``tiphys.json`` (empty if it is missing) and the cipher (None if the dump is not encrypted)."""
+        with self._lock:
+            if self._manifest is None:
+                self._manifest, self._cipher = self._read_manifest()
+            return self._manifest, self._cipher
+
+    def _read_manifest(self) -> tuple[bytes, Cipher | None]:
+        try:
+            content = _read_and_close(self._open(MANIFEST))
+        except ObjectNotFound:
+            return b"", None
+        keyring, document = self._keyring or Keyring.read(os.environ), loads(MANIFEST, content)
+        if not document.get("encryption"):
+            if keyring:
+                log(
+                    "encryption-missing",
+                    place=self.place,
+                    meaning="this dump is not encrypted, so the configured key is not used",
+                )
+            return content, None
+        cipher = Cipher.of(document, keyring)
+        return cipher.open_manifest(content), cipher
+
+
+class FolderSource(_DecryptingSource):
+    """A dump in a local directory."""
+
+    def __init__(self, folder: Path) -> None:
+        super().__init__()
+        self.folder, self.place = folder, str(folder)
+
+    def files(self) -> Mapping[str, int]:
+        if not self.folder.is_dir():
+            raise StepError(f"The directory {self.folder} does not exist. Specify a directory that contains a dump.")
+        return {path.name: path.stat().st_size for path in self.folder.iterdir() if path.is_file()}
+
+    def _open(self, name: str) -> Stream:
+        try:
+            return (self.folder / name).open("rb")
+        except FileNotFoundError:
+            raise ObjectNotFound(str(missing_file(self.place, name))) from None
+
+
+class S3Source(_DecryptingSource):
+    """A dump under a bucket prefix, which must end with a slash.
+
+    If `keyring` is given, it is used instead of the encryption keys in the environment.
+    """
+
+    def __init__(self, bucket: Bucket, prefix: str, keyring: Keyring | None = None) -> None:
+        super().__init__(keyring)
+        self.bucket, self.prefix = bucket.holder(prefix), prefix
+        self.place = self.bucket.url(prefix)
+
+    def files(self) -> Mapping[str, int]:
+        """Return the stored size of each object directly under the prefix.
+
+        Raises:
+            StepError: The bucket does not exist, or the credentials are invalid.
+            Temporary: S3 is unavailable.
+        """
+        sizes = {key.removeprefix(self.prefix): size for key, size in self.bucket.keys(self.prefix).items()}
+        return {name: size for name, size in sizes.items() if name and "/" not in name}
+
+    def _open(self, name: str) -> Stream:
+        return ObjectStream(self.bucket, self.prefix + name)
+
+
+def missing_file(place: str, name: str) -> StepError:
+    return StepError(
+        f"{place} has no {name}, so the dump is incomplete. Restore from a different backup (backup=NAME)."
+    )

@@ -1,0 +1,82 @@
+"""Collects data about one cluster and runs all health checks on it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from steps.backups.catalog.listing import Catalog
+from steps.backups.status.backups import backup_status
+from steps.backups.status.binlog_checks import read_archiving
+from steps.backups.status.max_age import read_backup_limit
+from steps.cluster.client import Kube
+from steps.cluster.credentials import root_credentials
+from steps.cluster.divergence import compare_members
+from steps.cluster.health.accounts import check_accounts
+from steps.cluster.health.declared import judge_declaration, suggest_protection
+from steps.cluster.health.finding import Finding, health
+from steps.cluster.health.read_facts import REGISTRATION_SECONDS, read_facts_of_snapshot
+from steps.cluster.health.read_kube import read_config, read_placement, read_volumes
+from steps.cluster.health.read_servers import read_servers
+from steps.cluster.policy.declared import read_declarations
+from steps.cluster.topology import server_addresses
+from steps.cluster.waiting import read_settled_cluster
+from steps.orchestration.inspection.judge import Inspection, judge_all
+from steps.orchestration.inspection.space import with_remedies
+
+
+@dataclass(frozen=True)
+class CheckedCluster:
+    """The data collected about one cluster, and the resulting findings."""
+
+    inspection: Inspection
+    findings: list[Finding]
+
+    @property
+    def name(self) -> str:
+        return self.inspection.facts.name
+
+    @property
+    def health(self) -> str:
+        """The highest severity among the findings."""
+        return health(self.findings)
+
+    def of(self, *severities: str) -> list[Finding]:
+        return [finding for finding in self.findings if finding.severity in severities]
+
+
+def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout: float = 5.0) -> Inspection:
+    """Collect all data that check-cluster evaluates, without changing anything.
+
+    Args:
+        backups: The backup catalog, or the reason why it is unavailable.
+        timeout: Timeout for each connection and query, in seconds.
+
+    Raises:
+        BadParameters: The cluster does not exist.
+    """
+    credentials = root_credentials(kube, kube.cluster(cluster))
+    snapshot = read_settled_cluster(kube, cluster, credentials, seconds=REGISTRATION_SECONDS)
+    servers = read_servers(server_addresses(snapshot.servers), credentials, timeout)
+    config, config_error = read_config(kube, cluster)
+    declarations = read_declarations(kube)
+    resource = declarations.apply(snapshot.cluster)
+    return Inspection(
+        facts=read_facts_of_snapshot(kube, snapshot, credentials, timeout=timeout),
+        servers=servers,
+        placement=read_placement(kube, snapshot.cluster, snapshot.servers, snapshot.routers),
+        volumes=with_remedies(kube, resource, credentials, read_volumes(kube, snapshot.servers, servers)),
+        mycnf=snapshot.cluster.mycnf,
+        config=config,
+        config_error=config_error,
+        protection=backup_status(resource, backups, read_backup_limit(kube)),
+        archiving=read_archiving(resource, backups),
+        comparison=compare_members(snapshot.topology, credentials),
+        declaration=[*judge_declaration(declarations, snapshot.cluster), *suggest_protection(resource)],
+        accounts=check_accounts(kube, snapshot.topology, credentials, timeout),
+    )
+
+
+def examine(kube: Kube, cluster: str, backups: Catalog | str, *, timeout: float = 5.0) -> CheckedCluster:
+    """Inspect a cluster and run all checks on the result."""
+    inspection = inspect_cluster(kube, cluster, backups, timeout=timeout)
+    return CheckedCluster(inspection, judge_all(inspection))

@@ -1,0 +1,272 @@
+"""Logs the findings of a health check, and writes its reports and outputs."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, fields
+from datetime import UTC, datetime
+from pathlib import Path
+
+import click
+
+from steps.backups.status.backups import BackupStatus
+from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, Finding, first, health
+from steps.core import polling
+from steps.core.declare import artifact, outputs_folder, parameter
+from steps.core.errors import FoundCritical, FoundWarning, StepError
+from steps.core.log import log
+from steps.orchestration.inspection import metrics, report, triggers
+from steps.orchestration.inspection.examine import CheckedCluster
+from steps.orchestration.inspection.metrics import LEVELS
+from steps.orchestration.inspection.report import Missing
+
+JSON, HTML, XML, PROMETHEUS = "report.json", "report.html", "report.xml", "metrics.prom"
+NEVER = "never"
+
+MAX_BYTES = 32_000
+"""Size limit of the output `critical-findings`. Argo stores each output three times in the Workflow object."""
+
+_TEXT_LIMITS = (400, 150, 50)
+
+NO_BACKUP, BACKUP_UNKNOWN = 0, -1
+"""Special values of `backup_timestamp`: the cluster has no usable backup, or its backups could not be read.
+
+A value must always be emitted, because Argo cannot remove a gauge and would keep exporting the previous value.
+"""
+
+
+@dataclass(frozen=True)
+class CheckClusterOutputs:
+    health: str = parameter("Highest severity found: ok, warning or critical.", is_global=True)
+    health_level: int = parameter("Highest severity as a number: 0 ok, 1 warning, 2 critical.", is_global=True)
+    findings: int = parameter("Number of findings that are warnings or critical.", is_global=True)
+    critical: int = parameter("Number of critical findings.", is_global=True)
+    warnings: int = parameter("Number of warnings.", is_global=True)
+    unknown: int = parameter("Number of checks that could not run.", is_global=True)
+    members_online: int = parameter("Number of ONLINE members across all checked clusters.", is_global=True)
+    summary: str = parameter("One-line summary of the findings.", is_global=True)
+    report: Path | None = artifact("All findings and metrics as JSON.", JSON)
+    page: Path | None = artifact("Report as an HTML page.", HTML)
+    junit: Path | None = artifact("Findings as JUnit XML.", XML)
+    prometheus: Path | None = artifact("Metrics in the Prometheus text format.", PROMETHEUS)
+    clusters: str = parameter("Health of each cluster, such as `orders=ok shop=warning`.", is_global=True, default="")
+    critical_findings: str = parameter(
+        "Critical findings as a JSON list with the keys cluster, check, seen, means and run. At most 32 kB.",
+        is_global=True,
+        default="[]",
+    )
+    cluster_metrics: str = parameter("Values of each cluster's metrics, as a JSON list.", is_global=True, default="[]")
+    checked_at: int = parameter("Time of the check, as a Unix timestamp.", is_global=True, default=0)
+
+
+def log_findings(one: CheckedCluster) -> CheckedCluster:
+    for finding in one.findings:
+        log_finding(one.name, finding)
+    return one
+
+
+def log_finding(cluster: str, finding: Finding) -> None:
+    values = {"cluster": cluster, **{key: value for key, value in asdict(finding).items() if value}}
+    if finding.severity == CRITICAL:
+        log("check-failed", **values)
+    elif finding.severity == WARNING:
+        log("check-warned", **values)
+    else:
+        log("check-passed" if finding.severity == OK else "check-skipped", **values)
+
+
+def write_reports(
+    examined: Sequence[CheckedCluster],
+    fail_on: str,
+    as_json: bool,
+    missing: Missing = (),
+    unchecked: Mapping[str, BackupStatus] | None = None,
+    listed_at: int | None = None,
+    started: float | None = None,
+) -> CheckClusterOutputs:
+    """Write the reports and return the outputs.
+
+    Args:
+        fail_on: Lowest severity that makes the step fail, or "never".
+        as_json: Whether to also print the JSON report.
+        missing: Findings about triggers, and about declared clusters that could not be examined.
+        unchecked: The backup status of each cluster that exists but could not be checked, by name.
+        listed_at: Time at which the clusters were listed, as a Unix timestamp. The default is now.
+        started: Value of `polling.now` when the check began, for the duration in the JUnit report.
+
+    Raises:
+        FoundCritical: There is a critical finding, and `fail_on` is not "never".
+        FoundWarning: There are warnings but no critical findings, and `fail_on` is "warning".
+    """
+    checked_at, folder = datetime.now(UTC), outputs_folder()
+    seconds = 0.0 if started is None else polling.now() - started
+    document = report.document(examined, checked_at, missing)
+    text = json.dumps(document, indent=2) + "\n"
+    (folder / JSON).write_text(text)
+    (folder / HTML).write_text(report.render(examined, checked_at, os.environ.get("TIPHYS_WORKFLOW", ""), missing))
+    (folder / XML).write_bytes(report.to_xml(examined, checked_at, seconds, missing))
+    (folder / PROMETHEUS).write_text(
+        metrics.exposition([gauge for cluster in examined for gauge in metrics.gauges(cluster)])
+    )
+    if as_json:
+        click.echo(text)
+    problems = [(cluster.name, finding) for cluster in examined for finding in cluster.of(CRITICAL, WARNING)]
+    problems += missing
+    worst = health([finding for _, finding in problems])
+    outputs = CheckClusterOutputs(
+        health=worst,
+        health_level=LEVELS[worst],
+        findings=len(problems),
+        critical=sum(finding.severity == CRITICAL for _, finding in problems),
+        warnings=sum(finding.severity == WARNING for _, finding in problems),
+        unknown=sum(len(cluster.of(UNKNOWN)) for cluster in examined),
+        members_online=sum(cluster.inspection.facts.topology.online for cluster in examined),
+        summary="; ".join(f"{name}: {finding.check}: {finding.seen}" for name, finding in problems)[:500]
+        or _healthy_summary(examined, list(unchecked or ())),
+        report=folder / JSON,
+        page=folder / HTML,
+        junit=folder / XML,
+        prometheus=folder / PROMETHEUS,
+        clusters=" ".join(f"{cluster.name}={cluster.health}" for cluster in examined),
+        critical_findings=critical_findings(problems),
+        cluster_metrics=cluster_metrics(examined, missing, unchecked or {}),
+        checked_at=listed_at or int(checked_at.timestamp()),
+    )
+    error = failure(problems, fail_on)
+    if error is not None:
+        error.outputs = outputs
+        raise error
+    return outputs
+
+
+def failure(problems: Sequence[tuple[str, Finding]], fail_on: str) -> StepError | None:
+    """Return the error to raise for the findings, or None if they are below the `fail_on` severity.
+
+    Args:
+        problems: Pairs of a cluster name and a warning or critical finding.
+        fail_on: Lowest severity that makes the step fail, or "never".
+    """
+    worst = health([finding for _, finding in problems])
+    if fail_on == NEVER or worst == OK or (worst == WARNING and fail_on == CRITICAL):
+        return None
+    lines = [
+        f"{name}: {problem.check}: {problem.seen}: {problem.means}. To do: {problem.run}"
+        for name, problem in problems
+        if problem.severity == worst
+    ]
+    error_class, label = (FoundCritical, "Critical") if worst == CRITICAL else (FoundWarning, "Warning")
+    return error_class(f"{label}: {'; '.join(lines)}.")
+
+
+def _healthy_summary(examined: Sequence[CheckedCluster], unchecked: Sequence[str] = ()) -> str:
+    if unchecked:
+        return f"not checked: {first(unchecked)}"
+    return f"no problems found: {', '.join(cluster.name for cluster in examined)}" if examined else "no clusters"
+
+
+def critical_findings(problems: Sequence[tuple[str, Finding]]) -> str:
+    """Return the critical findings as a JSON list of at most `MAX_BYTES` bytes.
+
+    If the list is too long, the texts are shortened first. If that is not enough, findings are dropped, starting with
+    the clusters that have the most findings.
+
+    Args:
+        problems: Pairs of a cluster name and a finding of any severity.
+    """
+    counts, ranked = Counter[str](), []
+    for cluster, finding in problems:
+        if finding.severity == CRITICAL:
+            counts[cluster] += 1
+            ranked.append((counts[cluster], cluster, finding))
+    ranked.sort(key=lambda item: item[0])
+    for limit in _TEXT_LIMITS:
+        entries = [_entry(cluster, finding, limit) for _, cluster, finding in ranked]
+        if _size(entries) <= MAX_BYTES:
+            break
+    while _size(entries) > MAX_BYTES:
+        entries.pop()
+    return f"[{','.join(entries)}]"
+
+
+def _entry(cluster: str, finding: Finding, limit: int) -> str:
+    texts = {"seen": finding.seen, "means": finding.means, "run": finding.run}
+    shortened = {key: text if len(text) <= limit else f"{text[: limit - 3]}..." for key, text in texts.items()}
+    return json.dumps({"cluster": cluster, "check": finding.check, **shortened}, separators=(",", ":"))
+
+
+def _size(entries: Sequence[str]) -> int:
+    return sum(len(entry) + 1 for entry in entries) + 1
+
+
+@dataclass(frozen=True)
+class ClusterMetrics:
+    """The values of one cluster's gauges.
+
+    Attributes:
+        checked: 0 if the cluster exists but could not be checked. The health values are then not emitted.
+        backup_max_age: Age limit of the newest backup in seconds, or 0 if the cluster has no scheduled backups.
+        backup_timestamp: Start of the newest usable backup as a Unix timestamp, `NO_BACKUP` or `BACKUP_UNKNOWN`.
+        created: Creation time of the cluster as a Unix timestamp, or 0 if it does not exist.
+    """
+
+    cluster: str
+    checked: int = 1
+    health_level: int = 0
+    critical: int = 0
+    warnings: int = 0
+    unknown: int = 0
+    members_online: int = 0
+    backup_max_age: int = 0
+    backup_timestamp: int = BACKUP_UNKNOWN
+    created: int = 0
+
+
+KEYS = tuple(item.name.replace("_", "-") for item in fields(ClusterMetrics))
+"""The JSON keys of each cluster's entry in the output `cluster-metrics`."""
+
+
+def cluster_metrics(examined: Sequence[CheckedCluster], missing: Missing, unchecked: Mapping[str, BackupStatus]) -> str:
+    """Return a JSON list with one entry per cluster.
+
+    All values are strings, as Argo parameters are.
+
+    Args:
+        unchecked: The backup status of each cluster that could not be checked, by name.
+    """
+    entries = [
+        ClusterMetrics(
+            one.name,
+            health_level=LEVELS[one.health],
+            critical=len(one.of(CRITICAL)),
+            warnings=len(one.of(WARNING)),
+            unknown=len(one.of(UNKNOWN)),
+            members_online=one.inspection.facts.topology.online,
+            **_backup_values(one.inspection.protection),
+        )
+        for one in examined
+    ]
+    entries += [ClusterMetrics(name, checked=0, **_backup_values(status)) for name, status in unchecked.items()]
+    # Add an entry for each cluster that is declared but does not exist. Each has a critical finding in `missing`.
+    # Skip warnings in `missing`, which only mean that the ConfigMap tiphys-clusters is unreadable.
+    entries += [
+        ClusterMetrics(name, health_level=LEVELS[CRITICAL], critical=1)
+        for name, finding in missing
+        if finding.severity == CRITICAL and finding.check != triggers.CHECK
+    ]
+    rows = [dict(zip(KEYS, map(str, asdict(entry).values()), strict=True)) for entry in entries]
+    return json.dumps(rows, separators=(",", ":"))
+
+
+def _backup_values(status: BackupStatus) -> dict[str, int]:
+    if status.error or not status.backups:
+        newest = BACKUP_UNKNOWN
+    else:
+        newest = NO_BACKUP if status.newest is None else int((status.at - status.newest).timestamp())
+    return {
+        "backup_max_age": int(status.limit.total_seconds()) if status.backups else 0,
+        "backup_timestamp": newest,
+        "created": int((status.at - status.age).timestamp()),
+    }

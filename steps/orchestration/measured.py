@@ -1,0 +1,69 @@
+"""The outputs and the progress of a runbook that measures the impact of a planned change with test clients."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from steps.cluster.restarts.restart import RestartEvent
+from steps.core.declare import parameter
+from steps.drills.workload.measure import MeasuredImpact, WorkloadMeasurement
+
+SWITCH = "switch"
+"""Label of the primary switch in the downtime measurements. Restarts are labelled with the pod name."""
+ROUTERS = "routers"
+"""Label of the Routers' replacement in the downtime measurements."""
+
+_PHASES = {"switching": SWITCH, "switched": SWITCH, "routers": ROUTERS, "routers-ready": ROUTERS}
+_OUTPUTS = {
+    "write_downtime_seconds": "Longest time without an acknowledged write, in seconds. Empty if it was not measured.",
+    "lost_writes": "Number of acknowledged writes that are missing on a member. Empty if it was not measured.",
+    "app_downtime_seconds": "Longest time without a successful response from the application, in seconds. Empty if no "
+    "application was monitored.",
+    "in_doubt_writes": "Number of writes whose outcome is unknown to the client.",
+}
+
+
+def measured_output(name: str) -> Any:
+    """Declare one of the standard outputs of a measurement, such as `lost_writes`."""
+    return parameter(_OUTPUTS[name], is_global=True)
+
+
+class MeasuredRun:
+    """Base class for a dataclass that follows the progress of a series of restarts.
+
+    Attributes:
+        events: The completed actions, in order.
+        writes: The test clients, or None if the run does not measure downtime.
+        impact: The measurements of the test clients, once they have stopped.
+        resumed: Whether the run continues an interrupted attempt, whose measurements are lost.
+    """
+
+    events: list[RestartEvent]
+    writes: WorkloadMeasurement | None
+    impact: MeasuredImpact | None
+    resumed: bool
+
+    def record(self, progress: RestartEvent) -> None:
+        """Log an event, and record it if it completes an action."""
+        if self.writes is not None and progress.kind in ("restarting", "switching", "routers"):
+            with self.writes.during(_PHASES.get(progress.kind, progress.pod)):
+                pass  # Entering the block starts a measurement phase, which lasts until the next phase starts.
+        progress.write_log()
+        if progress.kind in ("restarted", "switched", "routers-ready"):
+            self.events.append(progress)
+
+    def measure(self) -> MeasuredImpact | None:
+        """Stop the test clients, and store and return their measurements."""
+        if self.writes is not None and self.impact is None:
+            impact = self.writes.finish()
+            self.impact = impact.resumed() if self.resumed else impact
+        return self.impact
+
+    def impact_lines(self) -> list[str]:
+        """Return the summary lines about the impact on the test clients."""
+        return self.impact.lines() if self.impact else []
+
+    def downtime_of(self, event: RestartEvent) -> str:
+        """Return the end of an action's summary line, with its write downtime. It is empty if none was measured."""
+        outage = self.impact.of.get(_PHASES.get(event.kind, event.pod)) if self.impact else None
+        return f", {outage.longest:6.3f} s without a write" if outage else ""

@@ -1,0 +1,76 @@
+"""Applies the private CA and the proxy of the notification Secret.
+
+Apprise has no options for them, so they are added to every request of the `requests` library. The usual environment
+variables would also reach the S3 client that `reap` creates in another thread.
+"""
+
+from __future__ import annotations
+
+import os
+import ssl
+import tempfile
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Any
+
+from steps.core.log import log
+from steps.orchestration.notify.settings import CA_KEY, Network
+
+
+@contextmanager
+def applied(network: Network) -> Iterator[None]:
+    """Use the CA and the proxy for the notifications that any thread sends during the `with` block."""
+    import requests
+
+    original, ca_file = requests.Session.merge_environment_settings, ""
+
+    def merge(session: requests.Session, url: str, *arguments: Any, **named: Any) -> Any:
+        settings: Any = original(session, url, *arguments, **named)
+        if network.proxy:
+            is_direct = requests.utils.should_bypass_proxies(url, network.no_proxy)
+            settings["proxies"] = {} if is_direct else {"http": network.proxy, "https": network.proxy}
+        if ca_file and settings["verify"]:
+            settings["verify"] = ca_file
+        return settings
+
+    def replace_method(method: Any) -> None:
+        session: Any = requests.Session
+        session.merge_environment_settings = method
+
+    with ExitStack() as stack:
+        if bundle := _with_public_cas(network.ca_bundle):
+            ca_file = stack.enter_context(tempfile.NamedTemporaryFile(suffix=".pem")).name
+            Path(ca_file).write_bytes(bundle)
+            stack.enter_context(_openssl_ca_file(ca_file))
+        replace_method(merge)
+        stack.callback(replace_method, original)
+        yield
+
+
+@contextmanager
+def _openssl_ca_file(path: str) -> Iterator[None]:
+    """Set OpenSSL's default CA file, which Apprise uses for e-mail."""
+    before = os.environ.get("SSL_CERT_FILE")
+    os.environ["SSL_CERT_FILE"] = path
+    try:
+        yield
+    finally:
+        del os.environ["SSL_CERT_FILE"]
+        os.environ.update({"SSL_CERT_FILE": before} if before else {})
+
+
+def _with_public_cas(private: str) -> bytes:
+    """Return the public CAs followed by `private`, or no bytes if `private` is empty or invalid."""
+    if not private:
+        return b""
+    from requests.utils import DEFAULT_CA_BUNDLE_PATH
+
+    pem = private.encode("ascii", errors="ignore")
+    try:
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=pem.decode())
+    except (ssl.SSLError, ValueError):
+        # A damaged file would also stop the destinations that have a public certificate.
+        log("warning-given", message=f"{CA_KEY} in the notification Secret is ignored, because it is not valid PEM.")
+        return b""
+    return Path(os.environ.get("REQUESTS_CA_BUNDLE") or DEFAULT_CA_BUNDLE_PATH).read_bytes() + b"\n" + pem + b"\n"

@@ -1,0 +1,37 @@
+"""The `notify` step, which sends notifications about its own run."""
+
+from __future__ import annotations
+
+import os
+from datetime import UTC, datetime
+
+from steps.cluster import client
+from steps.core.declare import option, step
+from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
+from steps.orchestration.notify import delivery
+from steps.orchestration.notify.run import Run
+from steps.orchestration.notify.settings import read_settings
+from steps.orchestration.notify.sweep import contained
+
+STATUS_VARIABLE = "TIPHYS_WORKFLOW_STATUS"
+"""Environment variable with the run's result. A hook needs it because the Workflow's phase is still Running."""
+
+
+@step("notify")
+@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the run.")
+@option("--workflow", required=True, type=OBJECT_NAME, help="Name of the run.")
+def notify(namespace: str, workflow: str) -> None:
+    """Send a notification that a run has failed, is waiting for approval or has written an incident report.
+
+    The destinations come from the Secret tiphys-notify. Without that Secret, the step does nothing. The step never
+    fails, because reap later sends any undelivered messages.
+    """
+    with contained():
+        kube = client.connect(namespace)
+        settings = read_settings(kube)
+        if not settings.destinations:
+            return
+        run = Run(kube.get("workflows", workflow), os.environ.get(STATUS_VARIABLE, ""))
+        # Skip the drills of a game day, because the game day's own notification covers them.
+        if not run.game_day:
+            delivery.notify(kube, settings, datetime.now(UTC), lambda rules: rules.hook(run), backlog=False)

@@ -1,0 +1,38 @@
+"""Makes the CronWorkflow `schedule-binlogs` run less often while no cluster archives binlogs.
+
+The CronWorkflow's `when` condition checks an idle label. The label is not in any manifest, so a GitOps sync does not
+reset it. If the label is removed anyway, the CronWorkflow runs within a minute and sets it again.
+"""
+
+from __future__ import annotations
+
+from steps.cluster.client import Kube
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.core.errors import StepError
+from steps.core.log import log
+from steps.orchestration.schedules.start import select_clusters
+
+SCHEDULE = "schedule-binlogs"
+IDLE_LABEL = "tiphys.dev/idle"
+
+
+def set_idle(kube: Kube, *, idle: bool) -> None:
+    """Set or remove the CronWorkflow's idle label. A failure is only logged, because it affects only the interval."""
+    value = "true" if idle else None
+    try:
+        schedule = kube.find("cronworkflows", SCHEDULE)
+        if schedule is not None and (schedule["metadata"].get("labels") or {}).get(IDLE_LABEL) != value:
+            kube.label("cronworkflows", SCHEDULE, {IDLE_LABEL: value})
+            log("schedule-interval-changed", schedule=SCHEDULE, idle=idle)
+    except StepError as error:
+        log("schedule-interval-not-changed", schedule=SCHEDULE, why=str(error))
+
+
+def resume_if_needed(kube: Kube) -> None:
+    """Restore the normal interval of the CronWorkflow `schedule-binlogs` if any cluster has enabled binlog archiving.
+
+    While no cluster archives binlogs, that CronWorkflow runs rarely. The `reap` job runs more often, so it calls this
+    function.
+    """
+    if select_clusters(kube, BINLOGS_LABEL)[0]:
+        set_idle(kube, idle=False)

@@ -1,0 +1,279 @@
+"""A client for one namespace of the cluster in the kubeconfig.
+
+It uses the official Kubernetes client for kubeconfigs, exec plugins and TLS. It avoids the client's generated models,
+which drop unknown fields.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from steps.clients.kube.api import Object
+from steps.clients.kube.connection import READ_SECONDS, Connection, NoAnswer, read_body
+from steps.cluster.client import RESOURCES
+from tiphys.errors import Busy, Conflict, Forbidden, NotFound, ToolError, Unreachable
+from tiphys.local.api.objects import decode_secret
+from tiphys.local.process.settings import NAMESPACE, Settings
+from tiphys.suggest import nearest
+
+ARGO = "/apis/argoproj.io/v1alpha1"
+MYSQL = "/apis/mysql.oracle.com/v2"
+INTERNAL_LABEL = "tiphys.dev/internal"
+FROM_ENVIRONMENT = "it is set by $KUBECONFIG; run `unset KUBECONFIG` to use the local platform"
+
+
+@dataclass(frozen=True)
+class Address:
+    """The selected cluster and namespace.
+
+    Attributes:
+        kubeconfig: Kubeconfig file, or None for the user's default.
+        platform: Settings of the local platform, or None for any other cluster.
+        namespace: Namespace of Tiphys, or None for the namespace of the kubeconfig's current context.
+        by_environment: Whether the file was selected by the KUBECONFIG variable.
+    """
+
+    kubeconfig: Path | None
+    platform: Settings | None
+    namespace: str | None
+    by_environment: bool = False
+
+
+def address(kubeconfig: str | None, namespace: str | None) -> Address:
+    """Select the cluster to use.
+
+    The order of precedence is `kubeconfig`, the KUBECONFIG variable, the local platform, and the default kubeconfig.
+    The `--home` option works by overwriting KUBECONFIG before this function is called.
+    """
+    settings = Settings.load()
+    selected = kubeconfig or os.environ.get("KUBECONFIG") or None
+    if selected is None and settings.kubeconfig.exists():
+        selected = str(settings.kubeconfig)
+    path = Path(selected).expanduser().absolute() if selected else None
+    local = path is not None and path.resolve() == settings.kubeconfig.resolve()
+    return Address(path, settings if local else None, namespace, by_environment=not kubeconfig and not local)
+
+
+def safe(name: str, noun: str = "run or template") -> str:
+    """Return `name` if it is safe to use in a URL path.
+
+    Raises:
+        ToolError: The name is unsafe or empty. An empty name, as from an unset shell variable, would select all objects
+            of a kind.
+    """
+    if not name or name in (".", "..") or set(name) & set("/?#%") or not name.isprintable() or " " in name:
+        raise ToolError(f"{name!r} is not a valid {noun} name{'' if name else '; is a shell variable unset?'}")
+    return name
+
+
+def path_to(resource: str, namespace: str, name: str = "") -> str:
+    """Return the URL path of a namespaced object, or of its collection if `name` is empty."""
+    root = MYSQL if resource == "innodbclusters" else RESOURCES.get(resource, ARGO)
+    return f"{root}/namespaces/{namespace}/{resource}" + (f"/{name}" if name else "")
+
+
+def is_internal(template: Object) -> bool:
+    """Return whether a template is used only by the Tiphys schedules."""
+    return (template["metadata"].get("labels") or {}).get(INTERNAL_LABEL) == "true"
+
+
+class Cluster:
+    """A client for one namespace. Its methods raise :class:`ToolError` or a subclass."""
+
+    def __init__(self, where: Address):
+        """Load the kubeconfig without contacting the cluster."""
+        from kubernetes import config
+        from kubernetes.client.configuration import Configuration
+        from yaml import YAMLError
+
+        self.where = where
+        settings = Configuration()
+        loader: Any = config
+        file = str(where.kubeconfig) if where.kubeconfig else None
+        hint = "start a platform with `tiphys up`, or use --kubeconfig"
+        if where.by_environment and file:
+            hint = f"{FROM_ENVIRONMENT}, or use --kubeconfig or --home"
+        path = file or config.KUBE_CONFIG_DEFAULT_LOCATION
+        if not any(Path(entry).expanduser().exists() for entry in path.split(os.pathsep)):
+            raise ToolError(f"there is no kubeconfig{f' {file}' if file else ''}; {hint}")
+        try:
+            loader.load_kube_config(config_file=file, client_configuration=settings)
+            _, active = loader.list_kube_config_contexts(config_file=file)
+        except (config.ConfigException, OSError, ValueError) as error:
+            raise ToolError(f"the kubeconfig {path} cannot be read: {str(error).rstrip('.')}; {hint}") from error
+        except (YAMLError, TypeError, AttributeError, KeyError) as error:
+            # The Kubernetes client raises these errors if the file is empty or is not a kubeconfig.
+            raise ToolError(f"{path} is not a valid kubeconfig; {hint}") from error
+        selected = where.namespace or (active.get("context") or {}).get("namespace") or NAMESPACE
+        self.namespace = safe(selected, "namespace")
+        self._connection = Connection(settings)
+
+    @property
+    def host(self) -> str:
+        return self._connection.host
+
+    def workflow(self, name: str) -> Object:
+        """Return a Workflow. If it does not exist, the NotFound error lists the newest runs."""
+        try:
+            return self.get("workflows", safe(name, "run"))
+        except NotFound as error:
+            try:
+                runs = self.list("workflows")
+            except Forbidden:
+                raise NotFound(
+                    f"no run {name} in namespace {self.namespace}, and you do not have permission to list runs"
+                ) from error
+            recent = sorted(runs, key=lambda run: str(run["metadata"].get("creationTimestamp")))
+            names = [run["metadata"]["name"] for run in recent[-5:]]
+            hint = f"the newest are: {', '.join(names)}" if names else "it has no runs yet; see `tiphys submit --help`"
+            raise NotFound(f"no run {name} in namespace {self.namespace}; {hint}") from error
+
+    def template(self, name: str) -> Object:
+        try:
+            return self.get("workflowtemplates", safe(name, "template"))
+        except NotFound as error:
+            templates = [template for template in self.list("workflowtemplates") if not is_internal(template)]
+            names = sorted(template["metadata"]["name"] for template in templates)
+            suggestion = nearest(name, names)
+            hint = f"did you mean {suggestion}?" if suggestion else f"it has: {', '.join(names) or 'none'}"
+            raise NotFound(f"namespace {self.namespace} has no template {name}; {hint}") from error
+
+    def schedule(self, name: str) -> Object:
+        return self.get("cronworkflows", safe(name, "schedule"))
+
+    def create_workflow(self, workflow: Object, dry_run: bool = False) -> Object:
+        """Create a Workflow. With `dry_run`, the API server only validates it."""
+        return self.call("POST", self.argo("workflows"), workflow, query={"dryRun": "All"} if dry_run else None)
+
+    def patch_workflow(self, name: str, patch: Object) -> Object:
+        """Apply a JSON merge patch to a Workflow."""
+        path = f"{self.argo('workflows')}/{safe(name, 'run')}"
+        return self.call("PATCH", path, patch, content_type="application/merge-patch+json")
+
+    def get(self, resource: str, name: str) -> Object:
+        return self.call("GET", path_to(resource, self.namespace, name))
+
+    def list(self, resource: str, labels: str = "") -> list[Object]:
+        """List the objects of a resource, optionally filtered by a label selector."""
+        path = path_to(resource, self.namespace)
+        items: list[Object] = self.call("GET", path, query={"labelSelector": labels} if labels else None)["items"]
+        return items
+
+    def secret(self, name: str) -> dict[str, str]:
+        """Return a Secret's decoded values."""
+        return decode_secret(self.get("secrets", name))
+
+    def config_map(self, name: str) -> dict[str, str]:
+        return self.get("configmaps", name).get("data") or {}
+
+    def pod_log(self, pod: str, *, follow: bool = False, tail: int | None = None) -> Iterator[str]:
+        """Yield the log lines of a pod's main container. With `follow`, continue until the container exits."""
+        query = {"container": "main", **({"follow": "true"} if follow else {})}
+        if tail is not None:
+            query["tailLines"] = str(tail)
+        path = path_to("pods", self.namespace, f"{pod}/log")
+        response = self._request("GET", path, None, query, "", None if follow else READ_SECONDS)
+        rest = b""
+        try:
+            for chunk in response.stream(16 * 1024, decode_content=True):
+                *lines, rest = (rest + chunk).split(b"\n")
+                yield from (line.decode(errors="replace") for line in lines)
+        finally:
+            response.release_conn()
+        if rest:
+            yield rest.decode(errors="replace")
+
+    def open_port_forward(self, pod: str, port: int) -> Any:
+        """Return a WebSocket to a port of a pod. See `tiphys.clients.port_forward`."""
+        from kubernetes.stream import ws_client
+        from websocket import WebSocketBadStatusException, WebSocketException
+
+        client: Any = ws_client  # The official Kubernetes client has no type hints for this module.
+        path = path_to("pods", self.namespace, f"{safe(pod, 'pod')}/portforward")
+        headers = self._connection.headers() | {"sec-websocket-protocol": "v4.channel.k8s.io"}
+        try:
+            url = client.get_websocket_url(f"{self.host}{path}?ports={port}")
+            return client.create_websocket(self._connection.settings, url, headers)
+        except WebSocketBadStatusException as error:
+            if error.status_code == 403:
+                raise Forbidden(
+                    f"not allowed (403) to forward a port to pod {pod}; ask for the verbs get and create on "
+                    f"pods/portforward in namespace {self.namespace}, or use another kubeconfig"
+                ) from error
+            raise _error_from_response(error.status_code, error.resp_body or b"", f"GET {path}") from error
+        except (WebSocketException, OSError) as error:
+            raise Unreachable(f"cannot forward a port to pod {pod} through {self.host}: {error}") from error
+
+    def argo(self, resource: str) -> str:
+        """Return the URL path of an Argo resource in this namespace."""
+        return path_to(resource, self.namespace)
+
+    def call(
+        self,
+        method: str,
+        path: str,
+        body: Object | None = None,
+        *,
+        query: Mapping[str, str] | None = None,
+        content_type: str = "application/json",
+    ) -> Object:
+        """Send one request and return the parsed JSON response."""
+        response = self._request(method, path, body, query, content_type, READ_SECONDS)
+        try:
+            document: Object = json.loads(read_body(response))
+        except NoAnswer as error:
+            raise Unreachable(
+                f"the API server at {self.host} closed the connection during its response: {error}; try again"
+            ) from error
+        return document
+
+    def _request(
+        self,
+        method: str,
+        path: str,
+        body: Object | None,
+        query: Mapping[str, str] | None,
+        content_type: str,
+        seconds: float | None,
+    ) -> Any:
+        try:
+            raw = self._connection.request(
+                method, path, query=query, body=body, content_type=content_type, seconds=seconds
+            )
+        except NoAnswer as error:
+            is_default = self.where.platform is not None or self.where.kubeconfig is None
+            hint = (
+                "start the platform with `tiphys up`" if is_default else f"check the kubeconfig {self.where.kubeconfig}"
+            )
+            if self.where.by_environment and not is_default:
+                hint = f"the kubeconfig is {self.where.kubeconfig} ({FROM_ENVIRONMENT})"
+            raise Unreachable(f"the API server at {self.host} does not respond; {hint}") from error
+        if 200 <= raw.status <= 299:
+            return raw
+        raise _error_from_response(raw.status, raw.read(), f"{method} {path}")
+
+
+def _error_from_response(status: int, body: bytes, action: str) -> ToolError:
+    status_object: dict[str, Any] = {}
+    try:
+        status_object = dict(json.loads(body))
+        message = str(status_object.get("message") or "")
+    except (ValueError, TypeError):
+        message = body.decode(errors="replace")[:200]
+    if status == 404:
+        return NotFound(message or f"not found: {action}")
+    if status == 409:
+        causes = (status_object.get("details") or {}).get("causes") or []
+        return Conflict(f"{message or action}; choose another name, or inspect the existing object", causes)
+    if status == 401:
+        return ToolError(f"the API server refused the credentials in the kubeconfig (401): {message}; renew them")
+    if status == 403:
+        return Forbidden(f"not allowed (403): {message}; ask for the permission, or use another kubeconfig")
+    if status >= 500 or status == 429:
+        return Busy(f"the API server returned {status} for {action}: {message}; try again")
+    return ToolError(f"refused ({status}): {message}")

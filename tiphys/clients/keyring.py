@@ -1,0 +1,35 @@
+"""Reads the keys that encrypt backups, on the user's machine."""
+
+from __future__ import annotations
+
+import os
+
+from steps.backups.encryption import SECRET, VARIABLES, Keyring
+from steps.core.errors import BadParameters
+from tiphys.clients.cluster import Cluster
+from tiphys.clients.secret_names import secret_name
+from tiphys.errors import Forbidden, NotFound, ToolError
+
+
+def read_keyring(cluster: Cluster, reason: str, optional: bool = False) -> Keyring | None:
+    """Return the keys from the environment, or else from the installation's Secret.
+
+    Args:
+        reason: Why the keys are needed, for the error message.
+        optional: Whether to return None if the Secret does not exist.
+    """
+    try:
+        if keyring := Keyring.read(os.environ):
+            return keyring
+        name = secret_name(cluster, SECRET)
+        secret = cluster.secret(name)
+        return Keyring.read({variable: secret.get(key, "") for variable, key in VARIABLES.items()})
+    except (NotFound, Forbidden) as error:
+        if optional and isinstance(error, NotFound):
+            return None
+        raise ToolError(
+            f"{reason}, and the Secret {name} cannot be read ({error.message}). Set the "
+            "environment variable TIPHYS_BACKUP_KEY to the key."
+        ) from error
+    except BadParameters as error:
+        raise ToolError(str(error)) from error

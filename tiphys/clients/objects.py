@@ -1,0 +1,192 @@
+"""A Kubernetes client that reads, applies and deletes objects of any kind, using API discovery."""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import json
+import threading
+import time
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import quote
+
+from steps.clients.kube.api import Object
+from tiphys.clients.cluster import Cluster, path_to
+from tiphys.errors import Busy, Conflict, Forbidden, NotFound, ToolError
+
+MANAGER = "tiphys"
+"""Field manager name for server-side apply."""
+RETRY_DELAYS = (0.2, 0.5, 1.0, 2.0, 4.0, 8.0)
+"""Delay before each retry, in seconds."""
+APPLY = "application/apply-patch+yaml"
+
+
+class UnknownKind(ToolError):
+    """The API server does not serve the requested kind."""
+
+
+@dataclass(frozen=True)
+class Resource:
+    """An API resource, as reported by discovery.
+
+    Attributes:
+        root: Path of the API group and version, such as ``/apis/apps/v1``.
+        plural: Resource name in URL paths.
+    """
+
+    root: str
+    plural: str
+    namespaced: bool
+    kind: str
+    verbs: frozenset[str]
+
+    @property
+    def group(self) -> str:
+        """The API group, or "" for the core group."""
+        return self.root.split("/")[2] if self.root.startswith("/apis/") else ""
+
+    def path(self, namespace: str, name: str = "") -> str:
+        """Return the URL path of an object, or of the collection if `name` is empty."""
+        prefix = f"{self.root}/namespaces/{namespace}" if self.namespaced else self.root
+        return f"{prefix}/{self.plural}" + (f"/{quote(name)}" if name else "")
+
+
+class Kube:
+    """A thread-safe client for an installation's namespace. Its methods raise :class:`ToolError` or a subclass."""
+
+    def __init__(self, cluster: Cluster, namespace: str):
+        self.cluster = cluster
+        self.namespace = namespace
+        self._resources: dict[str, list[Resource]] = {}
+        self._lock = threading.Lock()
+
+    def in_namespace(self, namespace: str) -> Kube:
+        """Return a client for another namespace that shares this connection. "" means this namespace."""
+        other = copy.copy(self)
+        other.cluster = copy.copy(self.cluster)
+        other.namespace = other.cluster.namespace = namespace or self.namespace
+        return other
+
+    def call(self, method: str, path: str, body: Object | None = None, **more: Any) -> Object:
+        """Send a request, retrying if the API server is busy, as it can be after new CRDs are installed."""
+        for pause in RETRY_DELAYS:
+            try:
+                return self.cluster.call(method, path, body, **more)
+            except Busy:
+                time.sleep(pause)
+        return self.cluster.call(method, path, body, **more)
+
+    def resources_of(self, api_version: str) -> list[Resource]:
+        """Return the resources of an API group and version, or an empty list if the cluster does not serve it."""
+        with self._lock:
+            if api_version not in self._resources:
+                root = f"/apis/{api_version}" if "/" in api_version else f"/api/{api_version}"
+                try:
+                    listed = self.call("GET", root).get("resources") or []
+                except NotFound:
+                    listed = []
+                self._resources[api_version] = [
+                    Resource(root, entry["name"], bool(entry["namespaced"]), entry["kind"], frozenset(entry["verbs"]))
+                    for entry in listed
+                    if "/" not in entry["name"]
+                ]
+            return self._resources[api_version]
+
+    def resource(self, api_version: str, kind: str) -> Resource:
+        """Return the resource for a kind, or raise UnknownKind if the cluster does not serve it."""
+        for resource in self.resources_of(api_version):
+            if resource.kind == kind:
+                return resource
+        raise UnknownKind(f"the cluster has no kind {kind} in {api_version}; `tiphys doctor` shows what to install")
+
+    def preferred(self) -> dict[str, str]:
+        """Return the preferred version of each API group: ``{"": "v1", "apps": "apps/v1", ...}``."""
+        groups = self.call("GET", "/apis").get("groups") or []
+        return {"": "v1"} | {group["name"]: group["preferredVersion"]["groupVersion"] for group in groups}
+
+    def path_of(self, obj: Object) -> str:
+        resource = self.resource(obj["apiVersion"], obj["kind"])
+        return resource.path(obj["metadata"].get("namespace") or self.namespace, obj["metadata"]["name"])
+
+    def get(self, resource: str, name: str, namespace: str = "") -> Object:
+        """Return a namespaced object by the plural name of its resource. `namespace` defaults to the client's."""
+        return self.call("GET", path_to(resource, namespace or self.namespace, name))
+
+    def find(self, obj: Object) -> Object | None:
+        """Return the live version of an object, or None if it does not exist."""
+        try:
+            return self.call("GET", self.path_of(obj))
+        except NotFound:
+            return None
+
+    def apply(self, obj: Object, *, force: bool = False, dry_run: bool = False) -> Object:
+        """Apply an object with server-side apply, and return the result.
+
+        Raises:
+            Conflict: Another field manager has set a field to a different value, and `force` is false.
+        """
+        query = {"fieldManager": MANAGER, "force": str(force).lower(), "fieldValidation": "Strict"}
+        if dry_run:
+            query["dryRun"] = "All"
+        return self.call("PATCH", self.path_of(obj), obj, query=query, content_type=APPLY)
+
+    def create(self, obj: Object) -> bool:
+        """Create an object. Return False if it already exists."""
+        resource = self.resource(obj["apiVersion"], obj["kind"])
+        path = resource.path(obj["metadata"].get("namespace") or self.namespace)
+        try:
+            self.call("POST", path, obj, query={"fieldManager": MANAGER})
+        except Conflict:
+            return False
+        return True
+
+    def delete(self, live: Object) -> None:
+        """Delete an object, unless it is missing or has been recreated with the same name."""
+        meta = live["metadata"]
+        preconditions = {"uid": meta["uid"]} if "uid" in meta else {}
+        options = {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Background"}
+        with contextlib.suppress(NotFound):
+            self.call("DELETE", self.path_of(live), {**options, "preconditions": preconditions})
+
+    def all(self, resource: Resource, labels: str = "", namespace: str | None = None) -> list[Object]:
+        """List the objects of a resource, with `apiVersion` and `kind` filled in."""
+        path = resource.path(namespace or self.namespace)
+        response = self.call("GET", path, query={"labelSelector": labels} if labels else None)
+        version = resource.root.removeprefix("/apis/").removeprefix("/api/")
+        return [{"apiVersion": version, "kind": resource.kind, **item} for item in response.get("items") or []]
+
+    def readable(self, api_version: str, *kinds: str, labels: str = "", namespace: str | None = None) -> list[Object]:
+        """List the objects of several kinds, skipping the kinds that the cluster lacks or the user may not list."""
+        objects = []
+        for kind in kinds:
+            with contextlib.suppress(Forbidden, NotFound, UnknownKind):
+                objects += self.all(self.resource(api_version, kind), labels, namespace)
+        return objects
+
+    def is_allowed(self, verb: str, group: str, resource: str, namespace: str = "", name: str = "") -> bool:
+        """Return whether the current user has a permission."""
+        main, _, sub = resource.partition("/")
+        attributes = {"verb": verb, "group": group, "resource": main, "subresource": sub}
+        attributes |= {"namespace": namespace, "name": name}
+        review = {
+            "apiVersion": "authorization.k8s.io/v1",
+            "kind": "SelfSubjectAccessReview",
+            "spec": {"resourceAttributes": {key: value for key, value in attributes.items() if value}},
+        }
+        path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
+        return bool(self.call("POST", path, review)["status"].get("allowed"))
+
+
+def display_name(obj: Object) -> str:
+    """Return ``Kind/name`` for an object."""
+    return f"{obj['kind']}/{obj['metadata']['name']}"
+
+
+def without_server_fields(obj: Object) -> Object:
+    """Return an object without the fields that the API server manages."""
+    cleaned: Object = json.loads(json.dumps(obj))
+    cleaned.pop("status", None)
+    for key in ("managedFields", "resourceVersion", "uid", "creationTimestamp", "generation", "selfLink"):
+        cleaned["metadata"].pop(key, None)
+    return cleaned

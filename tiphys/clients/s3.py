@@ -1,0 +1,100 @@
+"""Opens the S3 bucket from the user's machine, with the settings that the steps use in the cluster.
+
+If the Secret has no keys because the steps use a workload identity, the user's own AWS credentials are used.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Any
+
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.retry import translate_errors
+from steps.clients.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings
+from steps.core.errors import BadParameters, StepError
+from tiphys.clients.cluster import Cluster
+from tiphys.clients.secret_names import secret_name
+from tiphys.errors import NotFound, ToolError
+
+TIMEOUT_SECONDS = 15.0
+
+
+@contextmanager
+def bucket_of(cluster: Cluster, endpoint: str | None = None) -> Iterator[Bucket]:
+    """Yield the bucket that stores a cluster's backups and reports.
+
+    Args:
+        endpoint: URL to use instead of the one in the Secret ``tiphys-s3``, which may be cluster-internal.
+
+    Raises:
+        ToolError: The Secret is missing or invalid, or an S3 request fails.
+    """
+    with open_bucket(settings_of(cluster, endpoint)) as bucket:
+        yield bucket
+
+
+@contextmanager
+def open_bucket(settings: Settings, shared_client: Any = None) -> Iterator[Bucket]:
+    """Check that a bucket is accessible, and yield it.
+
+    Args:
+        shared_client: Client to use instead of a new one. The caller closes it.
+
+    Raises:
+        ToolError: An S3 request fails. The original StepError is the cause.
+    """
+    try:
+        client = shared_client or settings.client(32)
+        bucket = Bucket(
+            client, settings.bucket, write=settings.write, checksum=settings.checksum, prefix=settings.prefix
+        )
+        try:
+            # Test access with a single request and no retries, because the user is waiting.
+            with translate_errors("list", settings.bucket):
+                client.list_objects_v2(Bucket=settings.bucket, Prefix=settings.prefix, MaxKeys=1)
+            yield bucket
+        finally:
+            if shared_client is None:
+                bucket.close()
+    except StepError as error:
+        raise ToolError(f"{error}{_hint(settings, error)}") from error
+
+
+def settings_of(cluster: Cluster, endpoint: str | None = None) -> Settings:
+    """Return the S3 settings from the cluster's Secret and ConfigMap.
+
+    Raises:
+        ToolError: The Secret is missing, or the settings are invalid.
+    """
+    name = secret_name(cluster, SECRET)
+    try:
+        secret = cluster.secret(name)
+    except NotFound as error:
+        raise ToolError(
+            f"the S3 settings are missing: there is no Secret {name} in namespace {cluster.namespace}"
+        ) from error
+    try:
+        data: Mapping[str, str] = cluster.config_map(CONFIG_MAP)
+    except NotFound:
+        data = {}
+    origins = {SECRET: secret, CONFIG_MAP: data}
+    environment = {variable.name: origins[variable.origin].get(variable.key, "") for variable in VARIABLES}
+    if endpoint:
+        environment["S3_ENDPOINT"] = endpoint
+    try:
+        settings = Settings.read(environment)
+    except BadParameters as error:
+        raise ToolError(str(error)) from error
+    return replace(settings, timeout=min(settings.timeout, TIMEOUT_SECONDS))
+
+
+def _hint(settings: Settings, error: StepError) -> str:
+    if error.exit_code != 75:
+        return ""
+    endpoint = settings.endpoint or "AWS"
+    return (
+        f"  Check that S3 is up (`tiphys status`). If {endpoint} is reachable only inside the cluster, forward a "
+        "port to it (kubectl port-forward) and add --endpoint http://127.0.0.1:PORT."
+    )

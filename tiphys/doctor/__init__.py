@@ -1,0 +1,1 @@
+"""The checks of `tiphys doctor`, which `tiphys install` also runs first."""

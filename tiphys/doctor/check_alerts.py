@@ -1,0 +1,30 @@
+"""Checks the mapping from alerts to runbooks, so that an error in it is found before an alert fires."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from steps.clients.kube.api import Object
+from steps.runbooks.dispatch_alerts import rules
+from steps.runbooks.dispatch_alerts.mapping import MAPPING, parse_settings
+from tiphys.clients.objects import Kube
+from tiphys.doctor.findings import OK, WARNING, Finding
+from tiphys.errors import Forbidden, NotFound
+
+
+def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
+    """Validate the ConfigMap that maps alerts to runbooks.
+
+    The manifests in `objects` define which runbooks and parameters the mapping may use. Yield nothing if the ConfigMap
+    is missing or unreadable.
+    """
+    try:
+        data = kube.get("configmaps", MAPPING).get("data") or {}
+    except (Forbidden, NotFound):
+        return
+    allowed: dict[str, str] = next((item["data"] for item in objects if item["metadata"]["name"] == rules.RULES), {})
+    settings = parse_settings(data, rules.decode(allowed))
+    if problems := tuple(problem for problems in settings.problems.values() for problem in problems):
+        yield Finding("alert-mapping", WARNING, "the mapping from alerts to runbooks has errors", problems)
+    else:
+        yield Finding("alert-mapping", OK, f"alerts that are mapped to runbooks: {len(settings.actions)}")

@@ -1,0 +1,48 @@
+"""Checks that the backup key exists if a cluster schedules physical backups, because these backups require it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+
+from steps.backups.encryption import SECRET
+from steps.clients.kube.api import Object
+from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
+from tiphys.clients.objects import Kube
+from tiphys.doctor.findings import ERROR, OK, Finding
+from tiphys.errors import ToolError
+from tiphys.runs.declared import clusters_with_declared
+
+_ANNOTATIONS = ("tiphys.dev/backup", "tiphys.dev/weekly-backup")
+_PHYSICAL = re.compile(r"""\bmethod=["']?physical\b""", re.IGNORECASE)
+
+
+def check(kube: Kube) -> Iterator[Finding]:
+    """Check that the backup key exists if any cluster schedules physical backups.
+
+    Yield nothing if a CRD or a permission is missing, because other checks report that.
+    """
+    wanted = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": SECRET}}
+    try:
+        names = ", ".join(with_physical_backups(clusters_with_declared(kube.cluster)))
+        secret = kube.find(wanted) if names else None
+    except ToolError:
+        return
+    if secret and (secret.get("data") or {}).get("key"):
+        yield Finding("backup key", OK, f"Secret {SECRET} has a key for the physical backups of {names}")
+    elif names:
+        command = (
+            f"kubectl -n {kube.namespace} create secret generic {SECRET} \\",
+            '  --from-literal=key="$(openssl rand -base64 32)"',
+        )
+        yield Finding("backup key", ERROR, f"the physical backups of {names} need a key in Secret {SECRET}", command)
+
+
+def with_physical_backups(clusters: Sequence[Object]) -> list[str]:
+    """Return the names of the clusters whose nightly or weekly backup is a physical one."""
+    return [
+        str(meta["name"])
+        for meta in (cluster["metadata"] for cluster in clusters)
+        if (meta.get("labels") or {}).get(BACKUPS_LABEL) == "on"
+        and any(_PHYSICAL.search((meta.get("annotations") or {}).get(key) or "") for key in _ANNOTATIONS)
+    ]

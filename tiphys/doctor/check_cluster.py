@@ -1,0 +1,137 @@
+"""Checks the Kubernetes version, the required CRDs, the storage class and the namespace."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from steps.clients.kube.api import Object
+from steps.clients.kube.kubectl import kubectl
+from tiphys.clients.objects import Kube, UnknownKind
+from tiphys.doctor.check_controllers import Controllers
+from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
+from tiphys.errors import Forbidden
+from tiphys.install import applyset, existing, upstream
+from tiphys.install.bus import restart_commands
+from tiphys.install.ready import unready
+from tiphys.install.upstream import Upstream
+
+DEFAULT_CLASS = "storageclass.kubernetes.io/is-default-class"
+ENFORCE = "pod-security.kubernetes.io/enforce"
+
+
+def kubernetes(kube: Kube) -> Finding:
+    installed = str(kube.call("GET", "/version").get("gitVersion", ""))
+    number = upstream.parsed(installed)
+    if number and number[:2] < upstream.KUBERNETES_OLDEST:
+        oldest = ".".join(map(str, upstream.KUBERNETES_OLDEST))
+        return Finding("kubernetes", WARNING, f"{installed}; versions older than {oldest} are untested", ())
+    return Finding("kubernetes", OK, f"{installed} at {kube.cluster.host}")
+
+
+def kinds(kube: Kube, part: Upstream) -> Finding:
+    """Check that a dependency's CRDs are installed."""
+    existing = {resource.kind for resource in kube.resources_of(part.api)}
+    missing = [kind for kind in part.kinds if kind not in existing]
+    name = f"{part.check_prefix}-kinds"
+    if missing:
+        text = f"{part.name}: missing {', '.join(missing)} in {part.api}"
+        optional = ("or install without the webhook: --no-events",) if part is upstream.EVENTS else ()
+        return Finding(name, ERROR, text, ("install it:", *part.install_commands, *optional), blocks=True)
+    return Finding(name, OK, f"{part.name}: {', '.join(part.kinds)} in {part.api}")
+
+
+def storage_class(kube: Kube) -> Finding:
+    """Check that a default storage class exists for MySQL's volumes."""
+    if kube.cluster.where.platform is not None:
+        return Finding("storage-class", OK, "not needed on the local platform")
+    fix = (
+        "mark a storage class as the default:",
+        kubectl(f"annotate storageclass NAME {DEFAULT_CLASS}=true"),
+    )
+    try:
+        listed = kube.all(kube.resource("storage.k8s.io/v1", "StorageClass"))
+    except (Forbidden, UnknownKind):
+        return Finding("storage-class", WARNING, "you do not have permission to list storage classes")
+    defaults = [
+        item["metadata"]["name"]
+        for item in listed
+        if (item["metadata"].get("annotations") or {}).get(DEFAULT_CLASS) == "true"
+    ]
+    if defaults:
+        return Finding("storage-class", OK, f"{', '.join(defaults)} is the default")
+    names = ", ".join(item["metadata"]["name"] for item in listed) or "none"
+    text = f"no default storage class, so MySQL's volumes cannot be provisioned (available: {names})"
+    return Finding("storage-class", ERROR, text, fix)
+
+
+def namespace(kube: Kube, operator: Controllers, *, with_bus: bool = True) -> Iterator[Finding]:
+    """Check the namespace's Pod Security level, its installed Tiphys version, and its event bus.
+
+    `operator` is the result of the search for the MySQL operator's controllers.
+    """
+    try:
+        live = kube.find({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": kube.namespace}})
+    except Forbidden:
+        yield Finding("namespace", WARNING, f"you do not have permission to read the namespace {kube.namespace}")
+        return
+    if live is None:
+        yield Finding("namespace", OK, f"{kube.namespace} does not exist yet; the install creates it")
+        return
+    if (live.get("status") or {}).get("phase") == "Terminating":
+        text = f"{kube.namespace} is being deleted"
+        yield Finding("namespace", ERROR, text, ("wait until it is gone, then install",), blocks=True)
+        return
+    level = (live["metadata"].get("labels") or {}).get(ENFORCE, "")
+    if level == "restricted" and not operator.is_stand_in:
+        text = f"{kube.namespace}: Pod Security level {level} rejects the MySQL pods of Oracle's operator"
+        label = kubectl(f"label --overwrite namespace {kube.namespace} {ENFORCE}=baseline")
+        yield Finding("namespace", WARNING, text, ("use the baseline level, which is enough for Tiphys:", label))
+    else:
+        yield Finding("namespace", OK, f"{kube.namespace}; Pod Security level: {level or 'not enforced'}")
+    parent = existing.find(kube, "v1", "ConfigMap", applyset.PARENT)
+    if parent is not None:
+        data = parent.get("data") or {}
+        text = f"version {data.get('version')}, overlays: {data.get('overlays') or 'none'}"
+        yield Finding("installed", OK, text)
+    if with_bus:
+        yield from event_bus(kube)
+
+
+def event_bus(kube: Kube, *, is_shared: bool = False) -> Iterator[Finding]:
+    """Check the EventBus named `default`. A shared bus must already exist, because an install does not create it."""
+    try:
+        bus = kube.find({"apiVersion": "argoproj.io/v1alpha1", "kind": "EventBus", "metadata": {"name": "default"}})
+    except UnknownKind:
+        return
+    except Forbidden:
+        yield Finding("event-bus", WARNING, f"you do not have permission to read the EventBus in {kube.namespace}")
+        return
+    if bus is None and is_shared:
+        fix: tuple[str, ...] = ("create the shared bus first, or correct --events-namespace",)
+        yield Finding("event-bus", ERROR, f"no EventBus default in namespace {kube.namespace}", fix, blocks=True)
+        return
+    if bus is None:
+        yield Finding("event-bus", OK, "does not exist yet; the install creates it")
+        return
+    missing = unready(bus)
+    if missing and kube.cluster.where.platform is None:
+        command = f"kubectl -n {kube.namespace} describe eventbus default"
+        fix = (f"for details: {command}",)
+        if "failed to update jetstream statefulset" in missing:
+            fix = (
+                "to give the bus its volume, recreate it and restart its clients:",
+                *restart_commands(kube.namespace),
+            )
+        yield Finding("event-bus", WARNING, f"not ready: {missing}", fix)
+    else:
+        yield Finding("event-bus", OK, "ready")
+    if kube.cluster.where.platform is None and not _survives_eviction(bus):
+        text = "it has no volume, so triggers stop after an eviction or a node drain"
+        advice = "ask its owner to set" if is_shared else "upgrade Tiphys (docs/install.md), or set"
+        yield Finding("event-bus-storage", WARNING, text, (f"{advice} spec.jetstream.persistence on a new EventBus",))
+
+
+def _survives_eviction(bus: Object) -> bool:
+    """Return whether a bus has volumes. Replicas are not enough, because only one of them has a Sensor's state."""
+    jetstream = bus["spec"].get("jetstream")
+    return jetstream is None or jetstream.get("persistence") is not None

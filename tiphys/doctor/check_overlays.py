@@ -1,0 +1,65 @@
+"""Checks the requirements of the selected overlays: enough nodes, an ingress controller, and certificates."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from steps.clients.kube.api import Object
+from tiphys.clients.objects import Kube, UnknownKind
+from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
+from tiphys.errors import Forbidden
+from tiphys.install.pack import certificates
+
+
+def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
+    """Yield a finding for each requirement of the EventBus, TLS and Ingress objects."""
+    for manifest in objects:
+        local = kube.in_namespace(manifest["metadata"].get("namespace", ""))
+        if manifest["kind"] == "EventBus" and (replicas := manifest["spec"]["jetstream"].get("replicas", 1)) > 1:
+            yield _nodes(kube, int(replicas))
+        for name in sorted(certificates(manifest)):
+            yield from _certificate(local, name, f"the webhook's pods, {manifest['metadata']['name']}", ERROR)
+        if manifest["kind"] == "Ingress":
+            yield from _ingress(local, manifest)
+
+
+def _nodes(kube: Kube, replicas: int) -> Finding:
+    try:
+        nodes = kube.all(kube.resource("v1", "Node"))
+    except Forbidden:
+        return Finding(
+            "nodes", WARNING, f"the event bus needs {replicas} nodes, but you do not have permission to list nodes"
+        )
+    if len(nodes) < replicas:
+        text = f"the event bus needs {replicas} nodes for its replicas, but the cluster has {len(nodes)}"
+        return Finding("nodes", WARNING, text, ("for a small cluster: tiphys install --overlay single-node",))
+    return Finding("nodes", OK, f"{len(nodes)}, for {replicas} replicas of the event bus")
+
+
+def _ingress(kube: Kube, ingress: Object) -> Iterator[Finding]:
+    class_name = ingress["spec"]["ingressClassName"]
+    try:
+        listed = kube.all(kube.resource("networking.k8s.io/v1", "IngressClass"))
+    except (Forbidden, UnknownKind):
+        yield Finding("ingress-class", WARNING, f"you do not have permission to check for ingress class {class_name}")
+        return
+    names = sorted(item["metadata"]["name"] for item in listed)
+    if class_name in names:
+        yield Finding("ingress-class", OK, class_name)
+    else:
+        text = f"no ingress class {class_name}, so the Ingress is not served (available: {', '.join(names) or 'none'})"
+        yield Finding("ingress-class", ERROR, text, ("install the ingress controller that the overlay needs",))
+    for tls in ingress["spec"].get("tls", []):
+        if name := tls.get("secretName"):
+            yield from _certificate(kube, name, ", ".join(tls["hosts"]), WARNING)
+
+
+def _certificate(kube: Kube, name: str, user: str, level: str) -> Iterator[Finding]:
+    if kube.find(_secret(name)) is None:
+        text = f"no Secret {name} in {kube.namespace} with the certificate for {user}"
+        fix = f"kubectl -n {kube.namespace} create secret tls {name} --cert FILE --key FILE"
+        yield Finding("certificate", level, text, (fix, "or have cert-manager create it (docs/install.md)"))
+
+
+def _secret(name: str) -> Object:
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}}

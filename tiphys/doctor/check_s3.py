@@ -1,0 +1,99 @@
+"""Checks that the S3 bucket is reachable from this machine with the steps' settings."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import replace
+from urllib.parse import urlsplit
+
+from steps.clients.kube.api import Object
+from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.folders import FOLDER
+from steps.clients.s3.retry import ObjectUnreadable, is_denied, translate_errors
+from steps.clients.s3.settings import CONFIG_MAP, SECRET, Settings
+from steps.core.errors import BadParameters, StepError
+from tiphys.clients.objects import Kube
+from tiphys.clients.s3 import open_bucket, settings_of
+from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
+from tiphys.errors import Forbidden, NotFound, ToolError
+from tiphys.install.credentials import S3
+
+_CLUSTER_DOMAINS = (".svc", ".svc.cluster.local", ".cluster.local")
+_TYPE_LABEL, _PARAMETER = "workflows.argoproj.io/configmap-type", "Parameter"
+_INSTALL_COMMAND = (
+    "AWS_ACCESS_KEY_ID=... AWS_SECRET_ACCESS_KEY=... \\",
+    "  tiphys install --s3-bucket NAME --s3-endpoint URL",
+)
+
+
+def check(kube: Kube, s3: S3 | None) -> Finding:
+    """Check the bucket with the settings in `s3`, or with the cluster's S3 Secret if `s3` is None."""
+    config_map = _config_map(kube)
+    try:
+        settings = _with_prefix(s3.settings(), config_map) if s3 else settings_of(kube.cluster)
+    except Forbidden:
+        return Finding("s3", WARNING, f"you do not have permission to read Secret {SECRET} in {kube.namespace}")
+    except ToolError as error:
+        if not isinstance(error.__cause__, NotFound):
+            return Finding("s3", ERROR, error.message)
+        text = f"no Secret {SECRET} in {kube.namespace}, so runs cannot store reports or backups and will fail"
+        return Finding("s3", ERROR, text, ("configure a bucket:", *_INSTALL_COMMAND))
+    if settings.prefix and (config_map["metadata"].get("labels") or {}).get(_TYPE_LABEL) != _PARAMETER:
+        text = f"Argo cannot read s3-prefix from {CONFIG_MAP}, so it stores reports outside the prefix"
+        label = (
+            f"kubectl -n {kube.namespace} label --overwrite configmap {CONFIG_MAP} \\",
+            f"  {_TYPE_LABEL}={_PARAMETER} {FIELD_MANAGER_OPTION}",
+        )
+        return Finding("s3", ERROR, text, label)
+    folder = f"folder {settings.prefix} of " if settings.prefix else ""
+    location = f"{folder}bucket {settings.bucket} at {settings.endpoint or 'AWS'}"
+    try:
+        with open_bucket(settings) as bucket:
+            return Finding("s3", OK, f"{location} is reachable from this machine", _note_on_unprefixed(bucket))
+    except ToolError as error:
+        cause = error.__cause__
+        host = urlsplit(settings.endpoint or "").hostname or ""
+        is_unreachable = isinstance(cause, StepError) and cause.exit_code == 75
+        if host.endswith(_CLUSTER_DOMAINS):
+            # Report only a warning, because this check cannot reach a cluster-internal host from outside the cluster.
+            # An HTTP error from such a host is also only a warning, because a proxy may have sent the response.
+            return Finding(
+                "s3", WARNING, f"{location} has a cluster-internal address and cannot be checked from this machine"
+            )
+        text = str(cause) if cause else error.message
+        if settings.access_key is None and not is_unreachable:
+            return Finding(
+                "s3", WARNING, f"{location} was checked without keys, because the pods use a workload identity: {text}"
+            )
+        if isinstance(cause, StepError) and is_denied(cause):
+            return Finding(
+                "s3", ERROR, text, (f"if the keys are limited to a folder, check s3-prefix in {CONFIG_MAP}",)
+            )
+        return Finding("s3", ERROR, text)
+
+
+def _config_map(kube: Kube) -> Object:
+    """Return the settings ConfigMap, or an empty ConfigMap if it cannot be read."""
+    wanted = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": CONFIG_MAP}}
+    with suppress(Forbidden):
+        return kube.find(wanted) or wanted
+    return wanted
+
+
+def _with_prefix(settings: Settings, config_map: Object) -> Settings:
+    environment = {"S3_BUCKET": settings.bucket, "S3_PREFIX": (config_map.get("data") or {}).get("s3-prefix", "")}
+    try:
+        return replace(settings, prefix=Settings.read(environment).prefix)
+    except BadParameters as error:
+        raise ToolError(str(error)) from error
+
+
+def _note_on_unprefixed(bucket: Bucket) -> tuple[str, ...]:
+    if bucket.unprefixed is not None:
+        try:
+            with translate_errors("list", bucket.name):
+                bucket.client.list_objects_v2(Bucket=bucket.name, Prefix=f"{FOLDER}/", MaxKeys=1)
+        except ObjectUnreadable:
+            return ("access outside the folder is denied, so any backups there are ignored",)
+    return ()

@@ -1,0 +1,186 @@
+"""Checks that a pod can start from the step image, and that the image version matches the templates."""
+
+from __future__ import annotations
+
+import secrets
+import signal
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from importlib.metadata import version
+
+from steps.clients.kube.api import Object
+from steps.core.polling import poll
+from steps.core.template_version import VARIABLE
+from tiphys.clients.objects import Kube
+from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
+from tiphys.errors import Forbidden, ToolError
+from tiphys.install import existing, images, upstream
+from workflows.building import sizes
+
+CHECK = "step-image"
+SECONDS = 120
+"""Time allowed for scheduling the pod and pulling the image."""
+_PLACEMENT = ("nodeSelector", "securityContext")
+_ACCOUNT = "tiphys-runbooks"
+_PROGRAM = (
+    "import pathlib, importlib.metadata as m, steps.cli; "
+    "pathlib.Path('/dev/termination-log').write_text(m.version('tiphys'))"
+)
+_CANNOT_PULL = ("ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull")
+"""Container waiting reasons that mean the image cannot be pulled.
+
+ErrImagePull is reported before ImagePullBackOff and has the more useful message.
+"""
+
+
+@dataclass(frozen=True)
+class StepImage:
+    """The image that the steps run, with the settings that their pods need in order to start."""
+
+    name: str
+    version: str
+    pull_secrets: tuple[str, ...] = ()
+    tolerations: list[Object] = field(default_factory=list)
+    placement: Object = field(default_factory=dict)
+    """The templates' `nodeSelector` and `securityContext`, if they have them."""
+    resources: Object = field(default_factory=dict)
+
+
+def of(objects: list[Object]) -> StepImage | None:
+    """Return the step image of the WorkflowTemplate `reap-once` or `backup`, or None if neither is in `objects`."""
+    for manifest in objects:
+        if manifest["kind"] != "WorkflowTemplate" or manifest["metadata"]["name"] not in ("backup", "reap-once"):
+            continue
+        for template in manifest["spec"].get("templates") or []:
+            if container := template.get("container"):
+                variables = {variable["name"]: variable.get("value") for variable in container.get("env") or []}
+                return StepImage(
+                    container["image"],
+                    variables.get(VARIABLE) or "0.1.0",
+                    tuple(sorted(images.pull_secrets(objects))),
+                    manifest["spec"].get("tolerations") or [],
+                    {key: value for key, value in manifest["spec"].items() if key in _PLACEMENT},
+                    container.get("resources") or {},
+                )
+    return None
+
+
+def check(kube: Kube, image: StepImage, seconds: float = SECONDS) -> Finding:
+    """Run a temporary pod that reports the Tiphys version of the step image."""
+    if kube.cluster.where.platform is not None:
+        return Finding(CHECK, OK, "not needed on the local platform")
+    with suppress(Forbidden):
+        if not kube.call("GET", "/api/v1/nodes", query={"limit": "1"}).get("items"):
+            return Finding(CHECK, WARNING, f"{image.name} was not checked, because the cluster has no nodes")
+    pod = probe_pod(image, seconds, has_account=existing.find(kube, "v1", "ServiceAccount", _ACCOUNT) is not None)
+    try:
+        with _temporary(kube, pod):
+            return _watch(kube, pod, image, seconds)
+    except ToolError as error:
+        return Finding(CHECK, WARNING, f"{image.name} could not be checked: {error.message}")
+
+
+def probe_pod(image: StepImage, seconds: float, *, has_account: bool) -> Object:
+    """Return a pod that meets the restricted Pod Security Standard and has no API token."""
+    container = {
+        "name": "main",
+        "image": image.name,
+        "command": ["python", "-c", _PROGRAM],
+        "terminationMessagePolicy": "FallbackToLogsOnError",
+        # Set both requests and limits, because a ResourceQuota may require them.
+        "resources": image.resources or sizes.STEP.model_dump(exclude_none=True),
+        "securityContext": {
+            "allowPrivilegeEscalation": False,
+            "readOnlyRootFilesystem": True,
+            "capabilities": {"drop": ["ALL"]},
+        },
+    }
+    spec = {
+        "restartPolicy": "Never",
+        "activeDeadlineSeconds": int(seconds) + 30,
+        "terminationGracePeriodSeconds": 0,
+        "automountServiceAccountToken": False,
+        "securityContext": {
+            "runAsNonRoot": True,
+            "runAsUser": 65532,
+            "runAsGroup": 65532,
+            "seccompProfile": {"type": "RuntimeDefault"},
+        },
+        "imagePullSecrets": [{"name": name} for name in image.pull_secrets],
+        "tolerations": image.tolerations,
+        "containers": [container],
+        **image.placement,
+    }
+    if has_account:
+        spec["serviceAccountName"] = _ACCOUNT
+    metadata = {"name": f"tiphys-image-check-{secrets.token_hex(3)}", "labels": {"tiphys.dev/check": CHECK}}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+
+
+@contextmanager
+def _temporary(kube: Kube, pod: Object) -> Iterator[None]:
+    """Create a pod, and delete it when the block ends, also on Ctrl-C or SIGTERM."""
+    is_main = threading.current_thread() is threading.main_thread()
+    previous = signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number)) if is_main else None
+    try:
+        kube.create(pod)
+        yield
+    finally:
+        if is_main:
+            signal.signal(signal.SIGTERM, previous)
+        # Clean up even if the create request failed, because the pod may have been created anyway.
+        if kube.find(pod) is not None:
+            kube.delete(pod)
+
+
+def _watch(kube: Kube, pod: Object, image: StepImage, seconds: float) -> Finding:
+    pull_error = ""
+    reason = "it was not scheduled"
+    for _ in poll(seconds, interval=0.5):
+        live = kube.find(pod)
+        if live is None:
+            return Finding(CHECK, WARNING, f"{image.name} was not checked, because its pod was deleted")
+        status = live.get("status") or {}
+        states = [item.get("state") or {} for item in status.get("containerStatuses") or [] if item["name"] == "main"]
+        state = states[0] if states else {}
+        if "terminated" in state:
+            return _judge(image, state["terminated"])
+        waiting = state.get("waiting") or {}
+        if waiting.get("reason") == "ErrImagePull":
+            pull_error = waiting.get("message") or waiting["reason"]
+        if waiting.get("reason") in _CANNOT_PULL:
+            pull_error = pull_error or waiting.get("message") or waiting["reason"]
+            break
+        unmet = [item.get("message") for item in status.get("conditions") or [] if item["status"] != "True"]
+        reason = waiting.get("message") or waiting.get("reason") or next(filter(None, unmet), reason)
+    if pull_error:
+        return Finding(CHECK, ERROR, f"{image.name} cannot be pulled: {pull_error}", _fix(image))
+    return Finding(CHECK, WARNING, f"a pod with {image.name} did not finish within {seconds:.0f} s: {reason}")
+
+
+def _judge(image: StepImage, terminated: Object) -> Finding:
+    message = str(terminated.get("message") or "").strip()
+    found = upstream.parsed(message)
+    if terminated.get("exitCode") != 0 or found is None:
+        detail = message.rpartition("\n")[2] or f"exit code {terminated.get('exitCode')}"
+        return Finding(CHECK, ERROR, f"{image.name} does not run the steps: {detail}", _fix(image))
+    expected = upstream.parsed(image.version) or found
+    if found == expected:
+        return Finding(CHECK, OK, f"{image.name} starts, and contains Tiphys {message}")
+    text = f"{image.name} contains Tiphys {message}, but the templates are from {image.version}"
+    return Finding(CHECK, ERROR if found < expected else WARNING, text, _fix(image))
+
+
+def _fix(image: StepImage) -> tuple[str, ...]:
+    tag = version("tiphys")
+    is_default = image.name.startswith(f"{images.STEP}:")
+    repository = "REGISTRY/tiphys-step" if is_default else image.name.partition("@")[0].rpartition(":")[0]
+    return (
+        "until a release is published, you build the image yourself. In a checkout of this version, run:",
+        f"docker build -f images/step/Dockerfile -t {repository}:{tag} .",
+        f"docker push {repository}:{tag}",
+        f"then install with --step-image {repository}, and with --pull-secret NAME if the registry is private",
+    )

@@ -1,0 +1,1 @@
+"""Helpers that build the templates in the parent package from steps and declarations."""

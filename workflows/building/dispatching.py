@@ -1,0 +1,30 @@
+"""Builder for the templates that the Sensor `alerts` starts."""
+
+from __future__ import annotations
+
+from hera.workflows import WorkflowTemplate
+from hera.workflows.models import TTLStrategy
+
+from steps.core.declare import StepCommand
+from steps.core.runbook import declarations
+from workflows.building.pack import container, runbook, workflow_parameters
+from workflows.building.sizes import READING
+
+
+def dispatcher(command: StepCommand, *, title: str, summary: str, mutex: str | None = None) -> WorkflowTemplate:
+    """Return a template with one step. Webhook callers cannot start it, and it does not wait for other runbooks."""
+    declared = declarations().get(str(command.name))
+    with runbook(
+        str(command.name),
+        title=title,
+        summary=summary,
+        description=f"{summary} The Sensor `alerts` starts it.",
+        parameters=workflow_parameters([command]),
+        mutex=mutex or (declared.lock.run if declared else None),
+        limited=False,
+        service_account="tiphys-alerts",
+    ) as template:
+        template.labels = {**(template.labels or {}), "tiphys.dev/internal": "true"}
+        template.ttl_strategy = TTLStrategy(seconds_after_success=3600, seconds_after_failure=7 * 86400)
+        container(command, timeout="5m", size=READING)
+    return template

@@ -1,0 +1,154 @@
+"""The structure shared by all drill templates: preflight, optional approval, measurement, report and undo.
+
+Each pod adds 8 to 10 s to a run, because Argo's controller reconciles a workflow 10 s after one of its pods ends
+(`DEFAULT_REQUEUE_TIME`). The templates therefore skip steps that have no work and use as few pods as possible.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from hera.workflows import Container, Parameter, Step, Steps, Suspend, WorkflowTemplate
+from hera.workflows.models import Affinity, ContinueOn, EnvVar, SuppliedValueFrom, ValueFrom
+
+from steps.core.declare import StepCommand
+from steps.drills.approval import drill_approval
+from steps.drills.measurement import FILE as MEASUREMENT
+from steps.drills.report.step import drill_late_report, drill_report
+from steps.orchestration.rollback.step import drill_undo
+from workflows.building import forms
+from workflows.building.overrides import AFTER_FAILURE
+from workflows.building.pack import (
+    ONLY_TEMPORARY,
+    REPORT_FOLDER,
+    artifact_name,
+    call,
+    container,
+    output_of,
+    prefix_input,
+    runbook,
+    workflow_parameters,
+)
+from workflows.building.sizes import MEASURING, READING
+
+_SUCCEEDED_WITHOUT_UNDO = (
+    "{{workflow.status}} == Succeeded && {{steps.drill-undo.status}} != Succeeded "
+    "&& {{steps.drill-undo.status}} != Skipped"
+)
+
+
+def drill_template(
+    name: str,
+    preflight: StepCommand,
+    measure: StepCommand,
+    *,
+    title: str,
+    summary: str,
+    description: str,
+    question: str,
+    found: Sequence[str] = (),
+    affinity: Affinity | None = None,
+    preflight_options: dict[str, Any] | None = None,
+    **options: Any,
+) -> WorkflowTemplate:
+    """Return a drill template. If a run is stopped during the measurement, the exit handler still writes a report.
+
+    Args:
+        preflight: Read-only step that decides whether the drill proceeds and whether it needs approval.
+        measure: Step that injects the fault and measures its effect.
+        title: Title in the template list.
+        summary: One-line summary in the template list.
+        description: Full description, in Markdown.
+        question: Prompt on the approval form.
+        found: Options of `measure` that are set from the preflight outputs of the same names.
+        affinity: Affinity of the measuring pod.
+        preflight_options: Extra arguments to `container` for the preflight step.
+        options: Extra arguments to `runbook`.
+    """
+    commands = [preflight, measure, drill_report, drill_undo]
+    parameters = forms.grouped(workflow_parameters(commands), forms.DRILL)
+    with runbook(
+        name,
+        title=title,
+        summary=summary,
+        description=description,
+        parameters=parameters,
+        on_exit="afterwards",
+        **options,
+    ) as template:
+        preflight_container = container(preflight, timeout="5m", **(preflight_options or {}))
+        # Do not retry if the pod is lost, because the fault may already have been injected.
+        # Pass the optional S3 settings, so that the step can save its measurement if the run is stopped.
+        measure_container = with_artifact_folder(
+            container(measure, retry_when=ONLY_TEMPORARY, s3=True, s3_needed=False, size=MEASURING)
+        )
+        measure_container.affinity = affinity
+        report = container(drill_report, timeout="15m", size=READING)
+        # `report` and `late_report` need the name of the artifact folder, because they output the report's S3 key.
+        late_report = container(drill_late_report, timeout="5m", s3=True, size=READING)
+        for each in (report, late_report):
+            with_artifact_folder(each)
+        undo = container(drill_undo, timeout="5m")
+        approval = approval_of(question)
+        with Steps(name="drill", inputs=[Parameter(name=each) for each in found] or None) as drill:
+            call(measure, measure_container, values={each: f"{{{{inputs.parameters.{each}}}}}" for each in found})
+            measured = f"{{{{steps.{measure.name}.outputs.artifacts.{artifact_name(MEASUREMENT)}}}}}"
+            with drill.parallel():
+                call(drill_report, report, artifacts={MEASUREMENT: measured})
+                # Release the cluster lock before the mutex, or else a queued repair would start and be refused.
+                # Keep the test rows, because the report step is verifying them at the same time.
+                release = call(drill_undo, undo, name="release-lock", values={"keep-ledger": "true"})
+                release.continue_on = ContinueOn(failed=True, error=True)
+        with Steps(name="afterwards"):
+            # Continue if the undo step fails, as it does in a stopped run that has inherited a `retryStrategy`.
+            # Run the undo step before the report step, so that the measuring pod has time to save its results.
+            undo_step = call(drill_undo, undo, when="{{workflow.parameters.dry-run}} != true")
+            undo_step.continue_on = ContinueOn(failed=True, error=True)
+            # Run the fallback report step after every failure. It does nothing if the run already has a report.
+            # Detecting an existing report in the `when` condition would require reading `workflow.failures`.
+            # Reading `workflow.failures` is risky, because an evaluation error would make Argo skip the undo step.
+            call(drill_late_report, late_report, when=AFTER_FAILURE)
+            # If the drill succeeded but the undo step failed, repeat the undo step. If it fails again, the run fails.
+            call(drill_undo, undo, name="drill-undo-again", when=_SUCCEEDED_WITHOUT_UNDO)
+        with Steps(name=name):
+            proceeds = call_preflight(preflight, preflight_container, approval)
+            arguments = [Parameter(name=each, value=output_of(preflight, each)) for each in found]
+            Step(name="drill", template=drill.name, arguments=arguments or None, when=proceeds)
+    return template
+
+
+APPROVAL_TIMEOUT = "2h"
+"""Timeout of the approval form, after which the answer is NO. The run holds the cluster's mutex while it waits."""
+
+
+def approval_of(question: str) -> Steps:
+    """Add the templates of an approval form with the prompt `question`, and return the template that a step calls."""
+    approval = container(drill_approval, retry_when=None, timeout="1m")
+    form = Suspend(
+        name="approval-form",
+        inputs=[Parameter(name="approve", default="NO", enum=["YES", "NO"], description=question)],
+        outputs=[Parameter(name="approve", value_from=ValueFrom(supplied=SuppliedValueFrom(), default="NO"))],
+        duration=APPROVAL_TIMEOUT,
+    )
+    with Steps(name="approval") as steps:
+        Step(name="form", template=form.name)
+        answer = Parameter(name="approve", value="{{steps.form.outputs.parameters.approve}}")
+        Step(name="answer", template=approval.name, arguments=[answer])
+    return steps
+
+
+def call_preflight(preflight: StepCommand, template: Container, approval: Steps) -> str:
+    """Add a preflight step and the approval that it may ask for. Return the `when` condition for the actual work."""
+    call(preflight, template)
+    Step(name="approval", template=approval.name, when=f"{output_of(preflight, 'needs-approval')} == true")
+    return f"{output_of(preflight, 'go')} == true"
+
+
+def with_artifact_folder(step: Container) -> Container:
+    """Pass the run's artifact folder in the bucket to a step, as an environment variable."""
+    assert isinstance(step.env, list) and isinstance(step.inputs, list)
+    if prefix_input() not in step.inputs:
+        step.inputs.append(prefix_input())
+    step.env.append(EnvVar(name="TIPHYS_ARTIFACT_FOLDER", value=REPORT_FOLDER))
+    return step

@@ -1,0 +1,166 @@
+"""Makes a runbook wait for approval before it changes a protected cluster.
+
+The steps check the label themselves (:mod:`steps.cluster.policy.protection`), so other clusters need no additional pod.
+If the first step asks for approval, the template shows the form and then calls itself again. The time of the answer is
+a global output, which all later steps read. A runbook that has its own approval keeps it as the only one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from hera.workflows import WorkflowTemplate
+from hera.workflows.models import (
+    Arguments,
+    EnvVar,
+    Inputs,
+    Outputs,
+    ParallelSteps,
+    Parameter,
+    Template,
+    ValueFrom,
+    WorkflowSpec,
+    WorkflowStep,
+)
+
+from steps.cluster.policy.protection import APPROVED_AT, ASKS, CAN_ASK, RUN_SECONDS
+from steps.core.declare import OUTPUTS
+from steps.core.runbook import Declaration, Disruption
+from workflows.building.drills import approval_of
+
+_APPROVAL, _APPROVED_AT, _CAN_ASK = "approval", "approved-at", "can-ask"
+_ENVIRONMENT = {
+    CAN_ASK: f"{{{{inputs.parameters.{_CAN_ASK}}}}}",
+    APPROVED_AT: f"{{{{=workflow.outputs?.parameters?.['{_APPROVED_AT}'] ?? ''}}}}",
+    RUN_SECONDS: "{{workflow.duration}}",
+}
+
+Templates = dict[str, Template]
+
+
+def needs_approval(declaration: Declaration) -> bool:
+    """Return whether a runbook needs approval on a protected cluster, because it changes or disrupts the cluster."""
+    disrupts = any(each is not Disruption.NONE for each in declaration.disruptions.values())
+    return bool(declaration.changes) or declaration.approval or disrupts
+
+
+def add_protection(declaration: Declaration, spec: WorkflowSpec) -> None:
+    """Make a runbook's steps require approval on a protected cluster. Its exit handler never needs one."""
+    if not needs_approval(declaration) or not spec.templates:
+        return
+    name = declaration.name
+    templates = {template.name or "": template for template in spec.templates}
+    entry = templates[str(spec.entrypoint)]
+    reached = list(_reached(templates, entry))
+    if templates.get(_APPROVAL) in reached:
+        # Check only the step that makes the change. The preflight precedes the approval, and reports change nothing.
+        checked = [each for each in reached[reached.index(templates[_APPROVAL]) :] if _has_target(each)][:1]
+    else:
+        checked = [each for each in templates.values() if each in reached and _has_target(each)]
+        if not checked:
+            return
+        templates |= _approval_templates(name, checked[0])
+        if entry.container:
+            arguments = _passed(_input_names(entry), "workflow")
+            entry = _steps(f"{name}-gate", (), WorkflowStep(name=entry.name, template=entry.name, arguments=arguments))
+            templates[str(entry.name)] = entry
+            spec.entrypoint = entry.name
+        _ask_first(templates, entry)
+    for template in checked:
+        _add_check(template)
+    answered = ValueFrom(parameter="{{steps.form.finishedAt}}")
+    approved_at = Parameter(name=_APPROVED_AT, global_name=_APPROVED_AT, value_from=answered)
+    approved_at.description = "Time of the approval, if the run needed one."
+    templates[_APPROVAL].outputs = Outputs(parameters=[approved_at])
+    spec.templates = list(templates.values())
+
+
+def _reached(templates: Templates, template: Template) -> Iterator[Template]:
+    """Yield a template and all that it calls, in the order in which they run."""
+    yield template
+    called = [step.template for group in template.steps or [] for step in group.root]
+    called += [task.template for task in (template.dag.tasks if template.dag else [])]
+    for name in called:
+        if name in templates:
+            yield from _reached({key: each for key, each in templates.items() if each is not template}, templates[name])
+
+
+def _has_target(template: Template) -> bool:
+    """Return whether a template runs a step that has the options `--namespace` and `--cluster`."""
+    options = {argument.partition("=")[0] for argument in (template.container and template.container.args) or []}
+    return {"--namespace", "--cluster"} <= options
+
+
+def _approval_templates(name: str, working: Template) -> Templates:
+    """Return the templates of the form. They use the image of `working`, which may be in a private registry."""
+    with WorkflowTemplate(name=name) as scratch:
+        approval_of(f"Run {name} on this protected cluster, with the parameters of this run?")
+    built = [Template.model_validate(each) for each in scratch.to_dict()["spec"]["templates"]]
+    for template in built:
+        if template.container and working.container:
+            template.container.image = working.container.image
+    return {str(template.name): template for template in built}
+
+
+def _add_check(template: Template) -> None:
+    assert template.container and template.inputs
+    variables = [EnvVar(name=name, value=value) for name, value in _ENVIRONMENT.items()]
+    template.container.env = [*(template.container.env or []), *variables]
+    template.inputs.parameters = [*(template.inputs.parameters or []), Parameter(name=_CAN_ASK, value="false")]
+    template.outputs = template.outputs or Outputs()
+    asks = Parameter(name=ASKS, value_from=ValueFrom(path=f"{OUTPUTS}/{ASKS}", default="false"))
+    template.outputs.parameters = [*(template.outputs.parameters or []), asks]
+
+
+def _ask_first(templates: Templates, template: Template) -> None:
+    """Let each step that can be the first checked step of a Steps template ask for approval."""
+    for index, group in enumerate(template.steps or []):
+        step = group.root[0]
+        called = templates.get(step.template or "")
+        if called is None or not any(map(_has_target, _reached(templates, called))):
+            continue
+        if called.container and not step.when:
+            _ask_after(templates, template, index)
+            return
+        if called.container:
+            # Move the step into a template where it always runs, because the output of a skipped step cannot be read.
+            names = [each.name for each in (step.arguments and step.arguments.parameters) or []]
+            inner = WorkflowStep(name=step.name, template=step.template, arguments=_passed(names, "inputs"))
+            called = _steps(f"{template.name}-gate-{index}", names, inner)
+            templates[str(called.name)] = called
+            step.template = called.name
+        _ask_first(templates, called)
+        if not step.when:
+            return
+
+
+def _ask_after(templates: Templates, template: Template, index: int) -> None:
+    """If the step at `index` asks for approval, show the form and repeat `template` instead of continuing."""
+    assert template.steps
+    if (again := f"{template.name}-approved") in templates:
+        return
+    step = template.steps[index].root[0]
+    step.arguments = step.arguments or Arguments()
+    step.arguments.parameters = [*(step.arguments.parameters or []), Parameter(name=_CAN_ASK, value="true")]
+    asks = f"{{{{steps.{step.name}.outputs.parameters.{ASKS}}}}}"
+    for later in (each for group in template.steps[index + 1 :] for each in group.root):
+        later.when = f"{asks} != true" + (f" && ({later.when})" if later.when else "")
+    names = _input_names(template)
+    approve = WorkflowStep(name=_APPROVAL, template=again, arguments=_passed(names, "inputs"), when=f"{asks} == true")
+    template.steps.insert(index + 1, ParallelSteps(root=[approve]))
+    repeat = WorkflowStep(name="approved", template=template.name, arguments=_passed(names, "inputs"))
+    templates[again] = _steps(again, names, WorkflowStep(name="request", template=_APPROVAL), repeat)
+
+
+def _input_names(template: Template) -> list[str]:
+    return [each.name for each in (template.inputs and template.inputs.parameters) or [] if not each.value_from]
+
+
+def _passed(names: Sequence[str], source: str) -> Arguments | None:
+    parameters = [Parameter(name=name, value=f"{{{{{source}.parameters.{name}}}}}") for name in names]
+    return Arguments(parameters=parameters) if parameters else None
+
+
+def _steps(name: str, inputs: Sequence[str], *steps: WorkflowStep) -> Template:
+    declared = Inputs(parameters=[Parameter(name=each) for each in inputs]) if inputs else None
+    return Template(name=name, inputs=declared, steps=[ParallelSteps(root=[step]) for step in steps])

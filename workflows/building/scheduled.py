@@ -1,0 +1,72 @@
+"""Builders for CronWorkflows and their templates.
+
+Each CronWorkflow refers to a WorkflowTemplate, because a controller with `templateReferencing: Strict` rejects inline
+templates. The CronWorkflows have no `cluster` parameter. Instead, a step lists the clusters that have opted in.
+"""
+
+from __future__ import annotations
+
+from hera.workflows import CronWorkflow, Parameter, WorkflowTemplate
+from hera.workflows.models import WorkflowTemplateRef
+
+from steps.core.declare import StepCommand
+from steps.core.runbook import Declaration
+from steps.runbooks.start_for_clusters.step import start_for_clusters
+from workflows.building import metrics
+from workflows.building.pack import runbook, workflow_parameters
+
+
+def schedule_template(
+    name: str, command: StepCommand, *, title: str, summary: str, service_account: str = Declaration.account
+) -> WorkflowTemplate:
+    """Return the template for a CronWorkflow. Add the container for `command` in a `with` block.
+
+    The template uses no mutex, and webhooks cannot start it.
+    """
+    template = runbook(
+        name,
+        title=title,
+        summary=summary,
+        description=f"{summary} A CronWorkflow starts it.",
+        parameters=workflow_parameters([command]),
+        entrypoint=command.name,
+        mutex=None,
+        limited=False,
+        service_account=service_account,
+    )
+    template.labels = {**(template.labels or {}), "tiphys.dev/internal": "true"}
+    template.metrics = metrics.of_schedule(name) or None
+    return template
+
+
+def for_clusters(
+    name: str, *, template: str, schedule: str, max_age_hours: int, title: str, description: str
+) -> CronWorkflow:
+    """Return a CronWorkflow that runs a template for each cluster that has opted in.
+
+    The CronWorkflow needs no mutex, because each run that it starts takes its own.
+
+    Args:
+        template: Name of the WorkflowTemplate to run.
+        schedule: Cron expression, in UTC.
+        max_age_hours: Fail if the newest usable backup or passed verification is older than this. 0 disables the check.
+        title: Short title for the Argo UI.
+        description: Markdown description for the Argo UI.
+    """
+    values = {"template": template, "max-age-hours": str(max_age_hours)}
+    descriptions = {each.name: each.help for each in start_for_clusters.parameters}
+    return CronWorkflow(
+        name=name,
+        schedules=[schedule],
+        timezone="UTC",
+        concurrency_policy="Forbid",
+        # After a controller outage, start a missed run up to three hours late.
+        # A late start cannot run the template twice in one day for a cluster, because run names include the date.
+        starting_deadline_seconds=3 * 3600,
+        successful_jobs_history_limit=3,
+        failed_jobs_history_limit=5,
+        workflow_template_ref=WorkflowTemplateRef(name="start-for-clusters"),
+        arguments=[Parameter(name=key, value=value, description=descriptions[key]) for key, value in values.items()],
+        labels={"app.kubernetes.io/part-of": "tiphys"},
+        annotations={"workflows.argoproj.io/title": title, "workflows.argoproj.io/description": description},
+    )
