@@ -7,9 +7,10 @@ from steps.cluster.client import connect as connect_kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.topology import Member, Topology, read_topology
-from steps.core.declare import artifact, option, outputs_folder, parameter, step, target_options
+from steps.core.declare import artifact, option, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, StepError, Temporary, TimedOut
 from steps.core.log import log, progress
+from steps.core.outputs import outputs_folder
 from steps.core.polling import poll
 from steps.core.runbook import BACKUP, EXCLUSIVE, NO_LOCK, REPAIR, Declaration
 from steps.orchestration.rollback.custom import hold_lock

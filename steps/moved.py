@@ -165,12 +165,15 @@ def _apply_changes(module: ModuleType, lines: dict[str, str]) -> None:
     """Add backward-compatible member names, keyword arguments and signatures to a module's classes and functions."""
     members: dict[str, dict[str, str]] = {}
     keywords: dict[str, dict[str, str]] = {}
-    for entry, new in lines.items():
+    # Adapters for options objects come first, because the other adapters call with the parameters that these accept.
+    for entry, new in sorted(lines.items(), key=lambda line: "," not in line[0]):
         path, is_call, keyword = entry.removesuffix(")").partition("(")
         name, _, member = path.partition(".")
         if name not in vars(module):
             raise ImportError(f"moved.txt lists {module.__name__}:{entry}, but {name} does not exist. Update the line.")
-        if keyword and ":" in new:
+        if "," in keyword:
+            _wrap(module, path, _with_options, (keyword.split(","), new))
+        elif keyword and ":" in new:
             _wrap(module, path, _with_converter, (keyword, new))
         elif keyword:
             keywords.setdefault(path, {})[keyword] = new
@@ -279,6 +282,17 @@ def _with_converter(function: _Function, name: str, change: tuple[str, str]) -> 
         elif position < len(arguments):
             arguments = (*arguments[:position], _resolve(converter)(arguments[position]), *arguments[position + 1 :])
         return function(*arguments, **keywords)
+
+    return call
+
+
+def _with_options(function: _Function, name: str, change: tuple[list[str], str]) -> _Function:
+    """Wrap a function that takes an options object. `change` has its released parameters and the adapter's path."""
+    parameters, adapter = change
+
+    @wraps(function)
+    def call(*arguments: Any, **keywords: Any) -> Any:
+        return _resolve(adapter)(function, parameters, *arguments, **keywords)
 
     return call
 

@@ -10,6 +10,7 @@ import yaml
 
 from eventsources.triggerable import INTERNAL_LABEL, NARROWED, TARGETS, withheld
 from steps.core.log import events
+from steps.core.outputs import INTERNAL_PREFIX
 from steps.core.runbook import Declaration, declarations
 from tiphys.runs.listing import about
 
@@ -139,6 +140,7 @@ def _template(manifest: dict[str, Any]) -> str:
             lines.append(f"| `{p['name']}` | {_default(p)} | {_meaning(p)}{webhook_note} |")
         lines.append("")
     outputs = [p for t in spec["templates"] for p in t.get("outputs", {}).get("parameters", []) if "globalName" in p]
+    outputs = [p for p in outputs if not p["globalName"].startswith(INTERNAL_PREFIX)]
     if outputs:
         lines += ["| output (`status.outputs.parameters`) | meaning |", "| --- | --- |"]
         # If several steps write the same output, the last step's description is used.

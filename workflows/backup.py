@@ -6,8 +6,9 @@ from hera.workflows import Steps, WorkflowTemplate
 
 from steps.runbooks.backup.release import release_donor
 from steps.runbooks.backup.step import backup
+from workflows.building.containers import call, container
 from workflows.building.overrides import AFTER_FAILURE
-from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MOVING
 
 DESCRIPTION = """\

@@ -13,7 +13,7 @@ from hera.workflows.models import Template
 from steps.orchestration.inspection.outputs import KEYS
 from steps.runbooks.check_all_clusters.step import check_all_clusters
 from workflows.building import metrics
-from workflows.building.pack import container
+from workflows.building.containers import container
 from workflows.building.scheduled import schedule_template
 
 _CLUSTERS = metrics.output("cluster-metrics")

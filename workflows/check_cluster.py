@@ -5,7 +5,8 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.check_cluster.step import check_cluster
-from workflows.building.pack import container, runbook, workflow_parameters
+from workflows.building.containers import container
+from workflows.building.pack import runbook, workflow_parameters
 
 DESCRIPTION = """\
 Checks a cluster's health without changing anything. The checks cover:

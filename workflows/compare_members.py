@@ -5,7 +5,8 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.compare_members.step import compare_members
-from workflows.building.pack import container, runbook, workflow_parameters
+from workflows.building.containers import container
+from workflows.building.pack import runbook, workflow_parameters
 
 DESCRIPTION = """\
 Compares the definitions and rows of all tables on all members, at the same GTID set. Clients can read and write during

@@ -5,7 +5,8 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.deploy_cluster.step import deploy_cluster
-from workflows.building.pack import container, runbook, workflow_parameters
+from workflows.building.containers import container
+from workflows.building.pack import runbook, workflow_parameters
 
 DESCRIPTION = """\
 Creates a MySQL InnoDB Cluster, or adds servers, adds Routers or changes labels on an existing one. The run succeeds

@@ -8,9 +8,11 @@ from hera.workflows.models import Backoff, IntOrString, RetryStrategy
 from steps.runbooks.game_day.preflight import game_day_preflight
 from steps.runbooks.game_day.report import game_day_late_report, game_day_report
 from steps.runbooks.game_day.run import game_day_run, game_day_stop
-from workflows.building.drills import approval_of, with_artifact_folder
+from workflows.building.approval import approval_of
+from workflows.building.containers import RETRYABLE, call, container
+from workflows.building.drills import with_artifact_folder
 from workflows.building.overrides import AFTER_FAILURE
-from workflows.building.pack import RETRYABLE, call, container, runbook, workflow_parameters
+from workflows.building.pack import runbook, workflow_parameters
 
 APPROVED = "approved"
 """Name of the step option that says whether a game day was approved.

@@ -5,7 +5,8 @@ from __future__ import annotations
 from hera.workflows import Steps, WorkflowTemplate
 
 from steps.runbooks.import_sql.step import import_sql
-from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.containers import call, container
+from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MOVING
 
 DESCRIPTION = """\

@@ -5,8 +5,9 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.incident_report.step import incident_report
+from workflows.building.containers import container
 from workflows.building.drills import with_artifact_folder
-from workflows.building.pack import container, runbook, workflow_parameters
+from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import READING
 
 DESCRIPTION = """\

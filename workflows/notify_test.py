@@ -6,8 +6,9 @@ from hera.workflows import WorkflowTemplate
 
 from steps.orchestration.notify.run import TEST_TEMPLATE
 from steps.runbooks.notify_test.step import notify_test
+from workflows.building.containers import container
 from workflows.building.notify import DEADLINE_SECONDS
-from workflows.building.pack import container, runbook
+from workflows.building.pack import runbook
 
 
 def build() -> WorkflowTemplate:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.prune_backups.step import prune_backups
-from workflows.building.pack import container, runbook, workflow_parameters
+from workflows.building.containers import container
+from workflows.building.pack import runbook, workflow_parameters
 
 DESCRIPTION = """\
 Deletes a cluster's backups that no retention rule keeps, and the files of interrupted backups. By default it is a dry

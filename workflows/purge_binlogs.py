@@ -5,7 +5,8 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.purge_binlogs.step import purge_binlogs
-from workflows.building.pack import container, runbook, workflow_parameters
+from workflows.building.containers import container
+from workflows.building.pack import runbook, workflow_parameters
 
 DESCRIPTION = """\
 Purges old binary log files on every member, even if its disk is full. It keeps the transactions that the archive, a

@@ -6,7 +6,7 @@ from hera.workflows import WorkflowTemplate
 
 from steps.core.runbook import declarations
 from steps.runbooks.reap.step import reap
-from workflows.building.pack import container
+from workflows.building.containers import container
 from workflows.building.scheduled import schedule_template
 from workflows.building.sizes import READING
 

@@ -6,8 +6,9 @@ from hera.workflows import Steps, WorkflowTemplate
 
 from steps.runbooks.recover_table.cleanup import recover_remove
 from steps.runbooks.recover_table.step import recover_preflight, recover_table
-from workflows.building.drills import approval_of, call_preflight
-from workflows.building.pack import call, container, output_of, runbook, workflow_parameters
+from workflows.building.approval import approval_of, call_preflight
+from workflows.building.containers import call, container, output_of
+from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MOVING, READING
 
 DESCRIPTION = """\
@@ -36,7 +37,7 @@ def build() -> WorkflowTemplate:
         remove = container(recover_remove, timeout="30m", s3=True, backup_key=True, size=READING)
         approval = approval_of("Recover the tables, as the output `plan` describes?")
         with Steps(name="afterwards"):
-            call(recover_remove, remove, when="{{workflow.parameters.dry-run}} != true")
+            call(recover_remove, remove)
         with Steps(name="recover"):
             proceeds = call_preflight(recover_preflight, preflight, approval)
             call(recover_table, recover, when=proceeds, values={"request": output_of(recover_preflight, "request")})

@@ -6,9 +6,10 @@ from hera.workflows import Steps, WorkflowTemplate
 
 from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.repair_cluster.step import repair_cluster, repair_preflight
-from workflows.building.drills import approval_of, call_preflight
+from workflows.building.approval import approval_of, call_preflight
+from workflows.building.containers import call, container, output_of
 from workflows.building.overrides import AFTER_FAILURE
-from workflows.building.pack import call, container, output_of, runbook, workflow_parameters
+from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import READING
 
 DESCRIPTION = """\

@@ -6,8 +6,9 @@ from hera.workflows import Steps, WorkflowTemplate
 
 from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.resize_storage.step import resize_storage
+from workflows.building.containers import call, container
 from workflows.building.overrides import AFTER_FAILURE
-from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.pack import runbook, workflow_parameters
 
 DESCRIPTION = """\
 Grows the volume of every server. It also changes the StatefulSet's claim template and the cluster's spec, so that

@@ -11,8 +11,9 @@ from steps.runbooks.restore.clone_backup import clone_backup
 from steps.runbooks.restore.create_copy import create_copy
 from steps.runbooks.restore.find_backup import find_backup
 from steps.runbooks.restore.step import restore
+from workflows.building.containers import call, container
 from workflows.building.forms import grouped
-from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MOVING, READING
 
 DESCRIPTION = """\

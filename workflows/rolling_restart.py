@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from hera.workflows import Steps, WorkflowTemplate
+from hera.workflows import WorkflowTemplate
 
-from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.rolling_restart.step import rolling_restart
-from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.containers import container
+from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MEASURING
 
 DESCRIPTION = """\
@@ -23,17 +23,12 @@ In a cluster of one or two servers, a restart needs `allow-outage`.
 
 
 def build() -> WorkflowTemplate:
-    """Return the `rolling-restart` template. Its exit handler releases the cluster lock."""
     with runbook(
         "rolling-restart",
         title="Rolling restart",
         summary="Restarts every server, one at a time.",
         description=DESCRIPTION,
         parameters=workflow_parameters([rolling_restart]),
-        on_exit="afterwards",
     ) as template:
         container(rolling_restart, size=MEASURING)
-        undo = container(drill_undo, timeout="5m")
-        with Steps(name="afterwards"):
-            call(drill_undo, undo, values={"keep-ledger": "false"})
     return template

@@ -6,8 +6,9 @@ from hera.workflows import Steps, WorkflowTemplate
 
 from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.rotate_credentials.step import rotate_credentials
+from workflows.building.containers import call, container
 from workflows.building.overrides import AFTER_FAILURE
-from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.pack import runbook, workflow_parameters
 
 DESCRIPTION = """\
 Changes the passwords of root, the operator and the Routers in MySQL and in their Secrets. MySQL accepts the old and the

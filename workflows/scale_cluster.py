@@ -6,8 +6,9 @@ from hera.workflows import Steps, WorkflowTemplate
 
 from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.scale_cluster.step import scale_cluster
+from workflows.building.containers import call, container
 from workflows.building.overrides import AFTER_FAILURE
-from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.pack import runbook, workflow_parameters
 
 DESCRIPTION = """\
 Changes the number of servers and Routers of a cluster, one server at a time. If the primary is to be removed, another

@@ -6,7 +6,7 @@ from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.schedule_binlogs.step import schedule_binlogs
 from workflows.building import metrics
-from workflows.building.pack import container
+from workflows.building.containers import container
 from workflows.building.scheduled import schedule_template
 from workflows.building.sizes import READING
 

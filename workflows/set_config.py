@@ -7,7 +7,8 @@ from hera.workflows import Steps, WorkflowTemplate
 from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.set_config.runbook import RUNBOOK
 from steps.runbooks.set_config.step import set_config
-from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.containers import call, container
+from workflows.building.pack import runbook, workflow_parameters
 
 DESCRIPTION = """\
 Sets server variables on every member of a cluster, in its `spec.mycnf`, and in the ConfigMap that new pods read. The

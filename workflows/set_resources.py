@@ -7,7 +7,8 @@ from hera.workflows import Steps, WorkflowTemplate
 from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.set_resources.runbook import RUNBOOK
 from steps.runbooks.set_resources.step import set_resources
-from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.containers import call, container
+from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MEASURING
 
 DESCRIPTION = """\

@@ -7,8 +7,9 @@ from hera.workflows import Parameter, Step, Steps, Suspend, WorkflowTemplate
 from steps.runbooks.set_topology.rollback import topology_undo
 from steps.runbooks.set_topology.runbook import RUNBOOK
 from steps.runbooks.set_topology.step import set_topology
+from workflows.building.containers import call, container
 from workflows.building.locks import mutex
-from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MEASURING
 
 DESCRIPTION = """\

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.start_for_clusters.step import start_for_clusters
-from workflows.building.pack import container
+from workflows.building.containers import container
 from workflows.building.scheduled import schedule_template
 
 

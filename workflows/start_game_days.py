@@ -11,7 +11,8 @@ from hera.workflows.models import Parameter
 from steps.orchestration.schedules.start import GAME_DAY
 from steps.runbooks.start_for_clusters.step import start_for_clusters
 from workflows.building import metrics
-from workflows.building.pack import call, container, runbook
+from workflows.building.containers import call, container
+from workflows.building.pack import runbook
 
 DESCRIPTION = """\
 Starts a `game-day` for every cluster with the label `tiphys.dev/game-day: on`, at most one a day. Its parameters come

@@ -6,8 +6,9 @@ from hera.workflows import Steps, WorkflowTemplate
 
 from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.switch_primary.step import switch_primary
+from workflows.building.containers import call, container
 from workflows.building.overrides import AFTER_FAILURE
-from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MEASURING
 
 DESCRIPTION = """\

@@ -6,9 +6,11 @@ from hera.workflows import Steps, WorkflowTemplate
 
 from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.undo_transaction.step import undo_preflight, undo_transaction
-from workflows.building.drills import approval_of, call_preflight, with_artifact_folder
+from workflows.building.approval import approval_of, call_preflight
+from workflows.building.containers import call, container
+from workflows.building.drills import with_artifact_folder
 from workflows.building.overrides import AFTER_FAILURE
-from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MOVING
 
 DESCRIPTION = """\

@@ -8,7 +8,8 @@ from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.backup.step import backup
 from steps.runbooks.upgrade_cluster.runbook import RUNBOOK
 from steps.runbooks.upgrade_cluster.step import check_upgrade, upgrade_cluster
-from workflows.building.pack import call, container, runbook, workflow_parameters
+from workflows.building.containers import call, container
+from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MEASURING, MOVING
 
 DESCRIPTION = """\

@@ -13,7 +13,8 @@ from steps.runbooks.verify_backup.prepare import verify_prepare
 from steps.runbooks.verify_backup.replay import verify_replay
 from steps.runbooks.verify_backup.report import verify_late_report, verify_report
 from steps.runbooks.verify_backup.restore import verify_restore
-from workflows.building.pack import REPORT_FOLDER, artifact_name, container, runbook, workflow_parameters
+from workflows.building.containers import REPORT_FOLDER, artifact_name, container
+from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MOVING
 
 DESCRIPTION = """\

@@ -6,7 +6,8 @@ from hera.workflows import CronWorkflow
 from hera.workflows.models import ConfigMapKeySelector, Parameter, ValueFrom, WorkflowTemplateRef
 
 from steps.cluster.spec.innodbcluster import GAME_DAY_LABEL
-from workflows.building.pack import LINE, PART_OF, TITLE
+from workflows.building.containers import PART_OF
+from workflows.building.pack import LINE, TITLE
 from workflows.start_game_days import SKIP
 
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass
 from typing import Protocol, TypeVar
 
 import click
 
-from steps.core.declare import option
+from steps.core.declare import TargetOptions, option, option_field
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME, Text
@@ -18,6 +19,14 @@ workflow = option(
     type=OBJECT_NAME,
     help="Name of the workflow. It also identifies the rows that the run's test clients write.",
 )
+
+
+@dataclass(frozen=True, kw_only=True)
+class RunOptions(TargetOptions):
+    """The base class for the options of a step that changes a cluster."""
+
+    workflow: str = option_field(workflow)
+
 
 dry_run = option(
     "--dry-run",

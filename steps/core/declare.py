@@ -12,6 +12,9 @@ Example::
         '''Print a greeting.'''
         return Greeted(f"Hello {name}")
 
+A step with many options declares them as the fields of a dataclass (see :func:`option_field`), and takes that object as
+its only parameter.
+
 The command writes each field of the returned dataclass to ``$STEP_OUTPUTS/<field>``, and converts errors to the exit
 codes in :mod:`steps.core.errors`.
 """
@@ -22,30 +25,29 @@ import contextlib
 import dataclasses
 import functools
 import os
-import shutil
 import sys
 import time
 import traceback
 import typing
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, NoReturn
+from pkgutil import resolve_name
+from typing import Any, Literal, NoReturn
 
 import click
 
 from steps.core.errors import StepError
 from steps.core.log import log, set_step
+from steps.core.outputs import printable_outputs, report_unchanged, reporting_unchanged, write_outputs
 from steps.core.parameters import (
     CLUSTER_NAME,
     NAMESPACE_NAME,
     InputFile,
     Parameter,
-    as_text,
     declared_default,
     describe,
 )
 
-OUTPUTS = "/tmp/outputs"
 INPUTS = "/tmp/inputs"
 SCRATCH_VOLUME = "tiphys-scratch"
 """Name of the emptyDir volume mounted at /tmp in a step's pod."""
@@ -56,12 +58,11 @@ TERMINATION_LOG = Path(os.environ.get("STEP_TERMINATION_LOG", "/dev/termination-
 MAX_REASON_LENGTH = 1000
 """Maximum length of a termination message. The kubelet cuts off the start of messages over 4,096 bytes."""
 
+Role = Literal["preflight", "change"]
+"""A step that precedes the run's first change and only reads, or a step that runs a `Change`."""
 
-def outputs_folder() -> Path:
-    """Return the folder for output parameters and artifacts (``STEP_OUTPUTS``), creating it if needed."""
-    folder = Path(os.environ.get("STEP_OUTPUTS", OUTPUTS))
-    folder.mkdir(parents=True, exist_ok=True)
-    return folder
+_APPROVAL_CHECK = "steps.cluster.policy.protection:stops_for_approval"
+"""The check that a template can request for any step. It is loaded by name, because it needs a Kubernetes client."""
 
 
 def parameter(help: str, *, is_global: bool = False, default: Any = dataclasses.MISSING) -> Any:
@@ -97,6 +98,26 @@ def option(name: str, **attributes: Any) -> Callable[[Any], Any]:
     return click.option(name, cls=StepOption, show_default=True, **attributes)
 
 
+def option_field(shared: Callable[[Any], Any] | None = None, /, **attributes: Any) -> Any:
+    """Declare a field of a step's options object, which must be a dataclass with `kw_only=True`.
+
+    Args:
+        shared: An existing result of :func:`option`.
+        attributes: Otherwise, the arguments of :func:`option`. The option is named after the field.
+    """
+    [declared] = (shared or option("--unnamed", **attributes))(click.Command(None)).params
+    default = dataclasses.MISSING if declared.required else declared_default(declared)
+    return dataclasses.field(default=default, metadata={"shared": shared, "attributes": attributes})
+
+
+def _options_type(function: Callable[..., Any]) -> type | None:
+    """Return the dataclass that is a function's only parameter, or None if it takes its options one by one."""
+    types = [each for name, each in typing.get_type_hints(function).items() if name != "return"]
+    if len(types) == 1 and isinstance(types[0], type) and dataclasses.is_dataclass(types[0]):
+        return types[0]
+    return None
+
+
 def input_file(name: str, file: str, help: str, *, needed: bool = True) -> Callable[[Any], Any]:
     """Declare an input artifact as the option `name`, which defaults to `file` in ``$STEP_INPUTS``.
 
@@ -125,15 +146,21 @@ class InputOption(click.Option):
         return str(self.show_default)
 
 
+_namespace = option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the cluster.")
+_cluster = option("--cluster", required=True, type=CLUSTER_NAME, help="Name of the InnoDBCluster.")
+
+
 def target_options(function: Any) -> Any:
     """Add the required options `--namespace` and `--cluster`."""
-    function = option(
-        "--cluster",
-        required=True,
-        type=CLUSTER_NAME,
-        help="Name of the InnoDBCluster.",
-    )(function)
-    return option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the cluster.")(function)
+    return _namespace(_cluster(function))
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class TargetOptions:
+    """The base class for the options of a step that acts on one cluster."""
+
+    namespace: str = option_field(_namespace)
+    cluster: str = option_field(_cluster)
 
 
 class StepCommand(click.Command):
@@ -142,10 +169,17 @@ class StepCommand(click.Command):
     Attributes:
         function: The undecorated function, for Python callers.
         outputs: The dataclass that the function returns, or None.
+        options: The dataclass that the function takes, or None if it takes its options one by one.
     """
 
     function: Callable[..., Any]
     outputs: type | None
+    options: type | None = None
+    role: Role | None = None
+
+    def call(self, **values: Any) -> Any:
+        """Call the function with the values of its options."""
+        return self.function(self.options(**values)) if self.options else self.function(**values)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Parse the options. If one is invalid, write the error to the termination message."""
@@ -153,6 +187,8 @@ class StepCommand(click.Command):
             return super().parse_args(ctx, args)
         except click.UsageError as error:
             _record_reason(error.format_message())
+            if self.role:
+                report_unchanged()
             raise
 
     @property
@@ -176,29 +212,36 @@ class StepCommand(click.Command):
         return [param.file for param in self.params if isinstance(param, InputOption) and param.needed]
 
 
-def step(name: str) -> Callable[[Callable[..., Any]], StepCommand]:
+def step(name: str, role: Role | None = None) -> Callable[[Callable[..., Any]], StepCommand]:
     """Return a decorator that turns a typed function into a step. See the module docstring for an example."""
 
     def declare(function: Callable[..., Any]) -> StepCommand:
         @functools.wraps(function)
         def run(**values: Any) -> None:
-            _run(name, function, values)
+            _run(command, values)
 
+        options = _options_type(function)
+        for each in reversed(dataclasses.fields(options)) if options else ():
+            flag = f"--{each.name.replace('_', '-')}"
+            (each.metadata["shared"] or option(flag, **each.metadata["attributes"]))(run)
         command = click.command(name, cls=StepCommand, context_settings={"max_content_width": 100})(run)
         returned = typing.get_type_hints(function).get("return")
         command.function = function
         command.outputs = returned if dataclasses.is_dataclass(returned) else None  # type: ignore[assignment]
+        command.options = options
+        command.role = role
         return command
 
     return declare
 
 
-def _run(name: str, function: Callable[..., Any], values: dict[str, Any]) -> None:
-    set_step(name)
+def _run(command: StepCommand, values: dict[str, Any]) -> None:
+    set_step(str(command.name))
     started = time.monotonic()
     log("step-started", **{key: value for key, value in values.items() if "password" not in key})
     try:
-        outputs = None if _stops_for_approval(function, values) else function(**values)
+        with reporting_unchanged(unless=lambda: command.role != "preflight"):
+            outputs = None if _stops_for_approval(command, values) else command.call(**values)
     except StepError as error:
         exit_with_error(error, seconds=round(time.monotonic() - started, 3))
     except Exception as error:
@@ -210,13 +253,14 @@ def _run(name: str, function: Callable[..., Any], values: dict[str, Any]) -> Non
     log("step-finished", **{"seconds": round(time.monotonic() - started, 3), **printable_outputs(outputs)})
 
 
-def _stops_for_approval(function: Callable[..., Any], values: dict[str, Any]) -> bool:
+def _stops_for_approval(command: StepCommand, values: dict[str, Any]) -> bool:
     """Return whether the step must wait for approval, if its template has marked it as one that changes a cluster."""
-    if "TIPHYS_CAN_ASK" not in os.environ:
+    can_ask = os.environ.get("TIPHYS_CAN_ASK")
+    if can_ask is None:
         return False
-    from steps.cluster.policy.protection import stops_for_approval
-
-    return stops_for_approval(values, typing.get_type_hints(function).get("return"))
+    if can_ask == "true" and command.role:
+        return False  # The step asks by itself, once it has a plan to show.
+    return bool(resolve_name(_APPROVAL_CHECK)(values, command.outputs))
 
 
 def exit_with_error(error: StepError, seconds: float = 0.0) -> NoReturn:
@@ -243,26 +287,3 @@ def _record_reason(reason: str) -> None:
     with contextlib.suppress(OSError), TERMINATION_LOG.open("r+", encoding="utf-8", errors="replace") as file:
         file.write(line)
         file.truncate()
-
-
-def printable_outputs(outputs: Any) -> dict[str, str]:
-    """Return the output parameters as strings, by name. Artifacts are not included."""
-    if outputs is None:
-        return {}
-    fields = dataclasses.fields(outputs)
-    pairs = ((f.name.replace("_", "-"), getattr(outputs, f.name)) for f in fields if "file" not in f.metadata)
-    return {name: as_text(value) for name, value in pairs}
-
-
-def write_outputs(outputs: Any) -> None:
-    """Write one file per output parameter to the outputs folder, and copy the artifacts there."""
-    if outputs is None:
-        return
-    folder = outputs_folder()
-    for name, value in printable_outputs(outputs).items():
-        (folder / name).write_text(value)
-    for field in dataclasses.fields(outputs):
-        if "file" in field.metadata and (source := getattr(outputs, field.name)) is not None:
-            target = folder / field.metadata["file"]
-            if Path(source).resolve() != target.resolve():
-                shutil.copyfile(source, target)

@@ -31,7 +31,8 @@ class Lock:
     """The Argo mutexes of a runbook. `{cluster}` in a name stands for the cluster's name. A dry run takes neither.
 
     Attributes:
-        run: Mutex that is held from the start of the run to the end of its exit handler.
+        run: Mutex that is held during the whole run. A runbook that can wait for approval holds it only before and
+            after that wait, and not during its exit handler.
         work: Mutex that is held only by the steps that do the work. It is requested after `run`, so a run that waits
             for `run` is not in its queue.
     """
@@ -74,12 +75,16 @@ class Declaration:
         faults: The effect of each fault that it injects, by the name that the fault stores in the cluster lock.
         rollback: Function that reverts an interrupted run, as `module:function`. It is imported only if it is needed,
             and is called with the Kubernetes client, the cluster's name and the cluster lock. It must be idempotent.
+            It may return a sentence about the result, which is added to the error of a failed change.
         rollback_seconds: Time that the rollback may take. `reap` runs slow rollbacks last.
         dry_run: Description of what `dry-run=true` does, or empty if the runbook has no such parameter.
         approval: Whether the runbook's own preflight asks for approval on a production cluster.
         account: ServiceAccount of the steps.
         webhook: Parameters that external callers may set, or None if they may not start the runbook.
         narrowed: The parameters in `webhook` that accept fewer values than in a manual run.
+        cluster_lock: Whether the frame holds the cluster lock during the change. The template then gets an exit
+            handler, which calls `rollback` and releases the lock after a failure.
+        work_tables: Whether a run writes test rows or work tables, which that exit handler must remove.
     """
 
     name: str
@@ -96,6 +101,14 @@ class Declaration:
     account: str = "tiphys-runbooks"
     webhook: tuple[str, ...] | None = None
     narrowed: Mapping[str, Text] = field(default_factory=dict)
+    cluster_lock: bool = False
+    work_tables: bool = False
+
+    @property
+    def needs_approval(self) -> bool:
+        """Whether a run needs approval on a protected cluster, because it changes or disrupts the cluster."""
+        disrupts = any(each is not Disruption.NONE for each in self.disruptions.values())
+        return bool(self.changes) or self.approval or disrupts
 
 
 PREFLIGHT = "Runs the preflight checks and prints the plan."

@@ -14,3 +14,8 @@ def parse_time(text: object) -> datetime | None:
     except ValueError:
         return None
     return parsed.astimezone(UTC) if parsed.tzinfo else parsed.replace(tzinfo=UTC)
+
+
+def format_time(time: datetime) -> str:
+    """Format a time in UTC, as it appears in logs, outputs and locks."""
+    return time.astimezone(UTC).isoformat(timespec="seconds").replace("+00:00", "Z")

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import click
 
+from steps.cluster.policy import approved_plan
 from steps.core.declare import option, step
 from steps.core.errors import Refused
 
 
-@step("drill-approval")
+@step("drill-approval", "preflight")
 @option("--approve", type=click.Choice(["YES", "NO"]), default="NO", help="Whether the drill may start.")
 def drill_approval(approve: str) -> None:
     """Continue if the drill was approved with YES, and refuse otherwise."""
@@ -17,3 +18,4 @@ def drill_approval(approve: str) -> None:
             f"The run was not approved: approve is {approve!r}, expected 'YES'. An approval that times out counts "
             "as NO. Nothing was changed."
         )
+    approved_plan.confirm()

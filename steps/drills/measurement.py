@@ -16,9 +16,10 @@ from typing import Any
 
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.topology import Member, View
-from steps.core.declare import artifact, outputs_folder, parameter
+from steps.core.declare import artifact, parameter
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
+from steps.core.outputs import outputs_folder
 from steps.drills.faults.evidence import Evidence, Proof, ServerProcess, Target
 from steps.drills.faults.samples import GroupSnapshot, MemberSample, PodSample, group_snapshots
 from steps.drills.workload.attempts import Attempt, Outcome

@@ -6,8 +6,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from steps.cluster import client
-from steps.core.declare import artifact, input_file, outputs_folder, parameter, step, target_options
+from steps.core.declare import artifact, input_file, parameter, step, target_options
 from steps.core.errors import BadParameters
+from steps.core.outputs import outputs_folder
 from steps.drills import options
 from steps.drills.measurement import FILE as MEASUREMENT
 from steps.drills.measurement import Measurement, load

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 from steps.cluster.restarts.restart import RestartEvent
+from steps.cluster.restarts.restart_plan import Plan
 from steps.core.declare import parameter
 from steps.drills.workload.measure import MeasuredImpact, WorkloadMeasurement
 
@@ -58,6 +60,28 @@ class MeasuredRun:
             impact = self.writes.finish()
             self.impact = impact.resumed() if self.resumed else impact
         return self.impact
+
+    @property
+    def done_now(self) -> list[str]:
+        """The pods that the current attempt has restarted."""
+        return [event.pod for event in self.events if event.kind == "restarted"]
+
+    def event_lines(self) -> list[str]:
+        """Return a summary line for each restart and switch, with its duration and its write downtime."""
+        lines = []
+        for event in self.events:
+            action = f"{event.pod} restarted ({event.previous})"
+            if event.kind == "switched":
+                action = f"primary {event.previous} -> {event.pod}"
+            lines.append(f"  {action:<40}{event.seconds:6.1f} s{self.downtime_of(event)}")
+        return lines
+
+    def restart_summary(self, cluster: str, plan: Plan, earlier: Sequence[str]) -> str:
+        """Format the result of a rolling restart. `earlier` has the pods that an interrupted attempt restarted."""
+        total = len({*plan.order, *earlier})
+        heading = f"{cluster}: {len(earlier) + len(self.done_now)} of {total} restarted (method {plan.method})"
+        skipped = [f"  {pod} had already been restarted" for pod in dict.fromkeys([*plan.done, *earlier])]
+        return "\n".join([heading, *skipped, *self.event_lines(), *self.impact_lines()])
 
     def impact_lines(self) -> list[str]:
         """Return the summary lines about the impact on the test clients."""

@@ -10,7 +10,7 @@ from waiting import eventually
 
 from steps import api
 from steps.cluster.locks import cluster_lock
-from workflows.building.pack import IMAGE
+from workflows.building.containers import IMAGE
 
 PAGE = Path(__file__).parents[2] / "docs/python-api.md"
 

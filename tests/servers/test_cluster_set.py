@@ -19,13 +19,13 @@ from steps.cluster.operator.names import METADATA
 from steps.cluster.restarts.set_primary import require_settled
 from steps.cluster.topology import read_topology
 from steps.cluster.waiting import read_settled_cluster
+from steps.compat.rolling_restart import refusals as restart_refusals
 from steps.core.errors import Refused, StepError, Temporary
 from steps.drills import guards
 from steps.drills.faults.registry import FAULTS
 from steps.orchestration.inspection.judge import judge_facts
 from steps.runbooks.archive_binlogs import step as archive_step
 from steps.runbooks.load_sample_data.step import load_sample_data
-from steps.runbooks.rolling_restart.step import refusals as restart_refusals
 from steps.runbooks.set_config.step import set_config
 from steps.runbooks.set_topology.step import set_topology
 

@@ -21,8 +21,9 @@ from steps.cluster.restarts.restart import MemberNotRejoined, RestartEvent, iden
 from steps.cluster.restarts.restart_plan import Method, RestartOptions, server_instance
 from steps.cluster.topology import read_topology
 from steps.cluster.waiting import read_cluster
+from steps.compat.rolling_restart import NAME
 from steps.core.errors import Refused, StepError, VerdictAborted
-from steps.runbooks.rolling_restart.step import NAME, RollingRestartOutputs, rolling_restart
+from steps.runbooks.rolling_restart.step import RollingRestartOutputs, rolling_restart
 
 RUN = "rolling-1"
 

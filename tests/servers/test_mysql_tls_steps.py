@@ -26,7 +26,7 @@ from steps.runbooks.archive_binlogs.account import create_account
 from steps.runbooks.check_all_clusters.step import check_all_clusters
 from steps.runbooks.deploy_cluster.step import create_or_update
 from steps.runbooks.incident_report.step import incident_report
-from workflows.building.pack import container
+from workflows.building.containers import container
 
 pytestmark = pytest.mark.usefixtures("present")
 

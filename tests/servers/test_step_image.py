@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from workflows.building.pack import IMAGE
+from workflows.building.containers import IMAGE
 
 TOP = Path(__file__).parents[2]
 DOCKERFILE = (TOP / "images" / "step" / "Dockerfile").read_text()

@@ -15,6 +15,7 @@ from steps.cluster.resource import Cluster
 from steps.cluster.restarts.restart import RestartEvent
 from steps.cluster.restarts.restart_plan import Method, Plan
 from steps.cluster.topology import Member
+from steps.compat.rolling_restart import RunSummary
 from steps.core.errors import BadParameters
 from steps.drills.workload.app_endpoint import AppEndpoint
 from steps.drills.workload.downtime import Downtime
@@ -22,7 +23,6 @@ from steps.drills.workload.http_clients import Request
 from steps.drills.workload.http_summary import summarize
 from steps.drills.workload.measure import MeasuredImpact, WorkloadMeasurement, endpoint_to_watch
 from steps.drills.workload.verification import LostWrite, Verification
-from steps.runbooks.rolling_restart.step import RunSummary
 from steps.runbooks.switch_primary import step as switch_primary
 from steps.runbooks.switch_primary.plan import Choice
 

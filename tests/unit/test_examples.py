@@ -11,7 +11,7 @@ import kubernetes.client
 import pytest
 import yaml
 
-from workflows.building.pack import IMAGE
+from workflows.building.containers import IMAGE
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
 FOLDERS = ("webapp", "wordpress")

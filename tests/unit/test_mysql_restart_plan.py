@@ -15,15 +15,19 @@ from steps.cluster.restarts.restart_plan import (
     ServerInstance,
     ceil_to_second,
     last_failure,
+    parse_since,
     plan,
     preferred_primary,
     reasons_not_to_stop,
+    require_past,
     restart_order,
     server_instance,
 )
+from steps.compat.rolling_restart import describe_dry_run
 from steps.core.errors import BadParameters
 from steps.core.report.text import WIDTH
-from steps.runbooks.rolling_restart.step import describe_dry_run, format_time, parse_time, require_past, rolling_restart
+from steps.core.timestamps import format_time
+from steps.runbooks.rolling_restart.step import rolling_restart
 
 NOON = datetime(2026, 11, 21, 12, tzinfo=UTC)
 EARLY, LATE = "2026-11-21T11:00:00Z", "2026-11-21T12:00:03Z"
@@ -85,14 +89,14 @@ def test_since_applies_to_the_pod_or_the_server_by_method() -> None:
     assert not RestartOptions(Method.SERVER, NOON).is_restarted(instance("demo-0", started="")), (
         "the server is not running"
     )
-    assert RestartOptions(since=parse_time(EARLY)).is_restarted(younger), "the comparison is inclusive"
+    assert RestartOptions(since=parse_since(EARLY)).is_restarted(younger), "the comparison is inclusive"
     assert not RestartOptions().is_restarted(younger), "since is not set"
     assert not RestartOptions(since=NOON).is_restarted(instance("demo-0", created="2026-11-21T12:59:59+02:00"))
 
 
 def test_start_time_is_rounded_up_to_a_second() -> None:
     began = ceil_to_second(datetime(2026, 11, 21, 12, 0, 2, 1, tzinfo=UTC))
-    assert format_time(began) == LATE and parse_time(format_time(began)) == began
+    assert format_time(began) == LATE and parse_since(format_time(began)) == began
     assert ceil_to_second(began) == began
 
 
@@ -173,7 +177,7 @@ def test_dry_run_fits_the_terminal() -> None:
 @pytest.mark.parametrize("given", ["yesterday", "2026-11-21T12:00:00", "2026-13-21T12:00:00Z"])
 def test_invalid_time_or_missing_zone_is_rejected(given: str) -> None:
     with pytest.raises(BadParameters, match="not a time with a time zone"):
-        parse_time(given)
+        parse_since(given)
 
 
 def test_since_in_the_future_is_rejected() -> None:
@@ -183,6 +187,6 @@ def test_since_in_the_future_is_rejected() -> None:
     with pytest.raises(
         BadParameters, match="2036-11-22T00:00:00Z is in the future.* The current time is 2026-11-22T00:30:00Z"
     ):
-        require_past(parse_time("2036-11-22T00:00:00Z"), now)
+        require_past(parse_since("2036-11-22T00:00:00Z"), now)
     with pytest.raises(BadParameters, match="in the future"):
         rolling_restart.function("tiphys", "demo", "", "pod", "9999-01-01T00:00:00Z", 0, False, None, True, True)

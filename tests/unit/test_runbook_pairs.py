@@ -13,8 +13,10 @@ import yaml
 from engine_simulation import End, Play, World
 
 from eventsources.triggerable import APPLICATION, BRAKES, INTERNAL_LABEL, LOSSES, triggerable
+from steps.clients.kube.workflows import resume_patch, suspended_nodes
 from steps.core.runbook import Declaration, Disruption, declarations, lock_owner, priority_of
 from steps.drills.faults.registry import FAULTS
+from tiphys.merge_patch import merge
 
 ROOT = Path(__file__).parents[2]
 MANIFESTS = {
@@ -158,11 +160,22 @@ def test_only_values_that_the_step_reads_as_true_skip_the_queue(name: str, value
     assert Run(world, name, dry=value).works == is_dry
 
 
-def test_run_that_waits_for_approval_holds_nothing_that_another_cluster_needs() -> None:
+@pytest.mark.parametrize("name", [name for name, each in RULES.items() if each.needs_approval])
+def test_run_that_waits_for_approval_holds_no_lock_and_queues_again_afterwards(name: str) -> None:
     world = new_world(slots=1)
-    drill, queued = Run(world, "failover-drill", needs_approval="true"), Run(world, "backup")
-    assert not drill.works and not queued.works
-    assert Run(world, "switch-primary", cluster="b").works and Run(world, "backup", cluster="b").works
+    run = Run(world, name, needs_approval="true")
+    asks = OUTPUTS | {"asks-approval": "true"}
+    run.script = lambda node, pod: End(outputs=asks)
+    assert suspended_nodes(run.go().workflow)
+    assert not world.locks.holders_and_waiters()
+
+    other = Run(world, name)
+    assert other.works
+    run.script = lambda node, pod: End() if node.endswith("answer(0)") else None
+    run.workflow = merge(run.workflow, resume_patch(run.workflow, {"approve": "YES"}))
+    assert not run.works
+    other.finish()
+    assert run.works
 
 
 @pytest.mark.parametrize("busy", ["a", "b"])

@@ -12,7 +12,7 @@ from steps.cluster.operator.mysqlbackup import new_mysqlbackup
 from steps.core.errors import BadParameters
 from tiphys.local.engine.model import OUTPUTS
 from workflows import failover_drill, game_day, prune_backups, verify_backup
-from workflows.building.pack import REPORT_FOLDER
+from workflows.building.containers import REPORT_FOLDER
 
 VALID = {
     "team-a": "team-a/",

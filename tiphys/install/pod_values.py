@@ -6,7 +6,7 @@ import json
 
 from steps.clients.kube.api import Object
 from workflows.building import sizes
-from workflows.building.pack import PROTECTED
+from workflows.building.containers import PROTECTED
 
 SIZES = ("all", *sizes.STEP_SIZES, "executor", "events", "bus", "busSidecars")
 """The keys of the value `resources`."""

@@ -7,7 +7,8 @@ from hera.workflows.models import TTLStrategy
 
 from steps.core.declare import StepCommand
 from steps.core.runbook import declarations
-from workflows.building.pack import container, runbook, workflow_parameters
+from workflows.building.containers import container
+from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import READING
 
 

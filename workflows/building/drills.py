@@ -9,17 +9,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from hera.workflows import Container, Parameter, Step, Steps, Suspend, WorkflowTemplate
-from hera.workflows.models import Affinity, ContinueOn, EnvVar, SuppliedValueFrom, ValueFrom
+from hera.workflows import Container, Parameter, Step, Steps, WorkflowTemplate
+from hera.workflows.models import Affinity, ContinueOn, EnvVar
 
 from steps.core.declare import StepCommand
-from steps.drills.approval import drill_approval
 from steps.drills.measurement import FILE as MEASUREMENT
 from steps.drills.report.step import drill_late_report, drill_report
 from steps.orchestration.rollback.step import drill_undo
 from workflows.building import forms
-from workflows.building.overrides import AFTER_FAILURE
-from workflows.building.pack import (
+from workflows.building.approval import approval_of, call_preflight
+from workflows.building.containers import (
     ONLY_TEMPORARY,
     REPORT_FOLDER,
     artifact_name,
@@ -27,9 +26,9 @@ from workflows.building.pack import (
     container,
     output_of,
     prefix_input,
-    runbook,
-    workflow_parameters,
 )
+from workflows.building.overrides import AFTER_FAILURE
+from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MEASURING, READING
 
 _SUCCEEDED_WITHOUT_UNDO = (
@@ -103,7 +102,7 @@ def drill_template(
         with Steps(name="afterwards"):
             # Continue if the undo step fails, as it does in a stopped run that has inherited a `retryStrategy`.
             # Run the undo step before the report step, so that the measuring pod has time to save its results.
-            undo_step = call(drill_undo, undo, when="{{workflow.parameters.dry-run}} != true")
+            undo_step = call(drill_undo, undo)
             undo_step.continue_on = ContinueOn(failed=True, error=True)
             # Run the fallback report step after every failure. It does nothing if the run already has a report.
             # Detecting an existing report in the `when` condition would require reading `workflow.failures`.
@@ -116,33 +115,6 @@ def drill_template(
             arguments = [Parameter(name=each, value=output_of(preflight, each)) for each in found]
             Step(name="drill", template=drill.name, arguments=arguments or None, when=proceeds)
     return template
-
-
-APPROVAL_TIMEOUT = "2h"
-"""Timeout of the approval form, after which the answer is NO. The run holds the cluster's mutex while it waits."""
-
-
-def approval_of(question: str) -> Steps:
-    """Add the templates of an approval form with the prompt `question`, and return the template that a step calls."""
-    approval = container(drill_approval, retry_when=None, timeout="1m")
-    form = Suspend(
-        name="approval-form",
-        inputs=[Parameter(name="approve", default="NO", enum=["YES", "NO"], description=question)],
-        outputs=[Parameter(name="approve", value_from=ValueFrom(supplied=SuppliedValueFrom(), default="NO"))],
-        duration=APPROVAL_TIMEOUT,
-    )
-    with Steps(name="approval") as steps:
-        Step(name="form", template=form.name)
-        answer = Parameter(name="approve", value="{{steps.form.outputs.parameters.approve}}")
-        Step(name="answer", template=approval.name, arguments=[answer])
-    return steps
-
-
-def call_preflight(preflight: StepCommand, template: Container, approval: Steps) -> str:
-    """Add a preflight step and the approval that it may ask for. Return the `when` condition for the actual work."""
-    call(preflight, template)
-    Step(name="approval", template=approval.name, when=f"{output_of(preflight, 'needs-approval')} == true")
-    return f"{output_of(preflight, 'go')} == true"
 
 
 def with_artifact_folder(step: Container) -> Container:

@@ -2,8 +2,7 @@
 
 Argo serves only the head of a lock's queue, and a request for several locks joins all of their queues
 (`prepAcquire` and `checkAcquire` in workflow/sync). Every request is therefore for one lock, in a fixed order: the
-run's mutex, a slot of `max-concurrent-runs`, the mutex of the work. The last two are never held during an approval or
-an exit handler.
+run's mutex, a slot of `max-concurrent-runs`, the mutex of the work. None of them is held during an approval.
 """
 
 from __future__ import annotations
@@ -17,18 +16,25 @@ from hera.workflows.models import Synchronization, Template, WorkflowSpec, Workf
 from steps.clients.s3.settings import CONFIG_MAP
 from steps.core.parameters.spelling import TRUE
 from steps.core.runbook import Declaration
+from workflows.building.approval import APPROVAL
 
 GATE = "wait-for-repairs"
 
 
-def _unless_dry(runbook: Declaration, parameters: Sequence[models.Parameter], real: str, dry: str) -> str:
-    """Return a tag that Argo replaces with the text `real`, or in a dry run with the value of the expression `dry`."""
+def dry_run_expression(runbook: Declaration, parameters: Sequence[models.Parameter]) -> str:
+    """Return an expression that is true in a dry run, or an empty string if the runbook has none."""
     defaults = {each.name: each.value for each in parameters}
     if not runbook.dry_run or "dry-run" not in defaults:
-        return real
+        return ""
     # A step replaces an empty value with the default.
     spellings = [*TRUE, *([""] if defaults["dry-run"] == "true" else [])]
-    return f"{{{{=lower(trim(workflow.parameters['dry-run'])) in {spellings} ? {dry} : '{real}'}}}}"
+    return f"lower(trim(workflow.parameters['dry-run'])) in {spellings}"
+
+
+def _unless_dry(runbook: Declaration, parameters: Sequence[models.Parameter], real: str, dry: str) -> str:
+    """Return a tag that Argo replaces with the text `real`, or in a dry run with the value of the expression `dry`."""
+    is_dry = dry_run_expression(runbook, parameters)
+    return f"{{{{={is_dry} ? {dry} : '{real}'}}}}" if is_dry else real
 
 
 def mutex(runbook: Declaration, parameters: Sequence[models.Parameter], name: str) -> Synchronization:
@@ -47,41 +53,69 @@ def _slot(runbook: Declaration, parameters: Sequence[models.Parameter]) -> Synch
 def add_locks(runbook: Declaration, spec: WorkflowSpec) -> None:
     """Add a runbook's locks to the spec of its WorkflowTemplate. Call this after all approvals have been added."""
     parameters = (spec.arguments and spec.arguments.parameters) or []
-    if runbook.lock.run and not spec.synchronization:
-        spec.synchronization = mutex(runbook, parameters, runbook.lock.run)
+    run_mutex = mutex(runbook, parameters, runbook.lock.run) if runbook.lock.run and not spec.synchronization else None
     locks = {"slot": _slot(runbook, parameters)} if runbook.limited else {}
     if runbook.lock.work:
         locks["lock"] = mutex(runbook, parameters, runbook.lock.work)
     templates = {str(each.name): each for each in spec.templates or []}
     entry = templates.get(str(spec.entrypoint))
-    if entry is None or not locks:
-        return
-    suspending = [each for each in _reached(templates, entry) if _suspends(templates, each)]
-    if not suspending and len(locks) == 1 and not entry.timeout and not entry.synchronization:
-        [entry.synchronization] = locks.values()
-        return
-    if not suspending or not entry.steps:
-        known = {each.name for each in parameters}
-        names = [each.name for each in (entry.inputs and entry.inputs.parameters) or [] if each.name in known]
-        step = WorkflowStep(name=entry.name, template=entry.name, arguments=_arguments("workflow", names))
-        entry = Template(name=f"{entry.name}-run", steps=[models.ParallelSteps(root=[step])])
-        spec.entrypoint = entry.name
-        templates[str(entry.name)] = entry
-    for parent in suspending or [entry]:
+    if run_mutex and entry and _asks_for_approval(templates, entry):
+        # The mutex of a workflow cannot be released before it ends, so each part beside an approval takes it itself.
+        for parent, call in _beside_approvals(templates, entry):
+            is_check = _is_check(templates[str(call.template)])
+            part = _wrap(parent, call, "run", run_mutex)
+            templates[str(part.name)] = part
+            if not is_check:
+                _lock_work(templates, part, locks)
+            _wait_for_repairs(templates, part, locks)
+    else:
+        spec.synchronization = spec.synchronization or run_mutex
+        if entry is None or not locks:
+            return
+        suspends = _suspends(templates, entry)
+        if not suspends and len(locks) == 1 and not entry.timeout and not entry.synchronization:
+            [entry.synchronization] = locks.values()
+            return
+        if not suspends or not entry.steps:
+            entry = _new_entrypoint(spec, entry, parameters)
+            templates[str(entry.name)] = entry
+        _lock_work(templates, entry, locks)
+        _wait_for_repairs(templates, entry, locks)
+    spec.templates = list(templates.values())
+
+
+def _new_entrypoint(spec: WorkflowSpec, entry: Template, parameters: Sequence[models.Parameter]) -> Template:
+    """Return a template that only calls `entry`, and make it the entrypoint."""
+    known = {each.name for each in parameters}
+    names = [each.name for each in (entry.inputs and entry.inputs.parameters) or [] if each.name in known]
+    step = WorkflowStep(name=entry.name, template=entry.name, arguments=_arguments("workflow", names))
+    spec.entrypoint = f"{entry.name}-run"
+    return Template(name=spec.entrypoint, steps=[models.ParallelSteps(root=[step])])
+
+
+def _lock_work(templates: dict[str, Template], root: Template, locks: Mapping[str, Synchronization]) -> None:
+    """Run all work below `root` under the slot and the mutex of the work."""
+    suspending = [each for each in _reached(templates, root) if _suspends(templates, each)]
+    for parent in suspending or [root]:
         for call in list(_work(templates, parent)):
-            for kind, lock in reversed(locks.items()):
+            for kind, lock in reversed(list(locks.items())):
                 wrapper = _wrap(parent, call, kind, lock)
                 templates[str(wrapper.name)] = wrapper
-    if len(locks) > 1 and entry.steps:
-        # Wait for running repairs first, so that the run does not occupy a slot meanwhile or fail its preflight.
-        # The lock needs a wrapper, because Argo releases a suspend template's lock only in a later reconciliation
-        # (`executeSuspend` returns the node in its earlier phase). None follows if the next step waits for that lock.
-        templates[GATE] = Template(name=GATE, suspend=models.SuspendTemplate(duration="0"))
-        gate = WorkflowStep(name=GATE, template=GATE)
-        wrapper = _wrap(entry, gate, "lock", locks["lock"])
-        templates[str(wrapper.name)] = wrapper
-        entry.steps.insert(0, models.ParallelSteps(root=[gate]))
-    spec.templates = list(templates.values())
+
+
+def _wait_for_repairs(templates: dict[str, Template], root: Template, locks: Mapping[str, Synchronization]) -> None:
+    """Make `root` wait for running repairs first, so that it does not occupy a slot meanwhile or fail its preflight.
+
+    The lock needs a wrapper, because Argo releases a suspend template's lock only in a later reconciliation
+    (`executeSuspend` returns the node in its earlier phase). None follows if the next step waits for that lock.
+    """
+    if len(locks) < 2 or not root.steps:
+        return
+    templates[GATE] = Template(name=GATE, suspend=models.SuspendTemplate(duration="0"))
+    gate = WorkflowStep(name=GATE, template=GATE)
+    wrapper = _wrap(root, gate, "lock", locks["lock"])
+    templates[str(wrapper.name)] = wrapper
+    root.steps.insert(0, models.ParallelSteps(root=[gate]))
 
 
 _Call = WorkflowStep | models.DAGTask
@@ -111,9 +145,29 @@ def _work(templates: Mapping[str, Template], parent: Template) -> Iterator[_Call
         called = templates.get(call.template or "")
         if called is None or _suspends(templates, called):
             continue
-        is_check = called.timeout and called.container and called.container.command == ["step", called.name]
-        if not (is_check and _suspends(templates, parent)):
+        if not (_is_check(called) and _suspends(templates, parent)):
             yield call
+
+
+def _is_check(template: Template) -> bool:
+    """Return whether a template runs a built-in step that is short enough to need no slot."""
+    return bool(template.timeout and template.container and template.container.command == ["step", template.name])
+
+
+def _asks_for_approval(templates: Mapping[str, Template], template: Template) -> bool:
+    return any(each.name == APPROVAL for each in _reached(templates, template))
+
+
+def _beside_approvals(templates: Mapping[str, Template], entry: Template) -> list[tuple[Template, _Call]]:
+    """Return the outermost steps that cannot lead to an approval, each with the template that contains it."""
+    asking = [each for each in _reached(templates, entry) if _asks_for_approval(templates, each)]
+    return [
+        (parent, call)
+        for parent in asking
+        if parent.name != APPROVAL
+        for call in _calls(parent)
+        if call.template in templates and templates[str(call.template)] not in asking
+    ]
 
 
 def _wrap(parent: Template, call: _Call, kind: str, lock: Synchronization) -> Template:
@@ -128,7 +182,11 @@ def _wrap(parent: Template, call: _Call, kind: str, lock: Synchronization) -> Te
         parameters=[models.Parameter(name=each) for each in parameters] or None,
         artifacts=[models.Artifact(name=each, optional=True) for each in artifacts] or None,
     )
-    call.template = f"{parent.name}-{call.name}-{kind}"
+    # A wrapper has the name of its step already.
+    prefix = (
+        parent.name if parent.synchronization and f"-{call.name}-" in str(parent.name) else f"{parent.name}-{call.name}"
+    )
+    call.template = f"{prefix}-{kind}"
     return Template(
         name=call.template,
         inputs=inputs if inner.arguments else None,

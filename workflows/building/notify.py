@@ -27,6 +27,7 @@ from steps.core import template_version
 from steps.orchestration.manifest import TRIGGER_LABEL
 from steps.orchestration.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, TEST_TEMPLATE
 from steps.orchestration.notify.step import STATUS_VARIABLE, notify
+from workflows.building.containers import container
 from workflows.building.overrides import AFTER_FAILURE
 
 ACCOUNT = "tiphys-notify"
@@ -50,12 +51,8 @@ _IS_AUTOMATIC_REPORT = (
 )
 
 
-def add_notifications(name: str, spec: WorkflowSpec, container: Callable[..., Container]) -> None:
-    """Make the WorkflowTemplate `name` send a notification when a run fails or waits for approval.
-
-    Args:
-        container: :func:`workflows.building.pack.container`. It is passed in to avoid a circular import.
-    """
+def add_notifications(name: str, spec: WorkflowSpec, container: Callable[..., Container] = container) -> None:
+    """Make the WorkflowTemplate `name` send a notification when a run fails or waits for approval."""
     # Drop any existing `notify` template. Hera automatically adds every template that is built in a `with` block.
     templates = [template for template in spec.templates or [] if template.name != NOTIFY]
     if name == TEST_TEMPLATE or not templates:

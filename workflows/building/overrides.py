@@ -88,5 +88,5 @@ def _protect_exit_handler(handler: Template) -> None:
     """
     for group in handler.steps or []:
         for step in group.root:
-            if step.when == AFTER_FAILURE:
+            if (step.when or "").endswith(AFTER_FAILURE):
                 step.continue_on = ContinueOn(failed=True, error=True)

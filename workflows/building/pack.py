@@ -1,66 +1,28 @@
-"""Builds Argo templates from step commands, so that a step's options become its form in the Argo UI.
-
-This module uses only the step's declaration (:mod:`steps.core.declare`), not its implementation.
-"""
+"""Builds a runbook's WorkflowTemplate from its declaration, with its steps' options as the form in the Argo UI."""
 
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable, Mapping, Sequence
-from importlib.metadata import version
+from collections.abc import Iterable
 
-from hera.workflows import Artifact, Container, NoneArchiveStrategy, Parameter, S3Artifact, Step, WorkflowTemplate
+from hera.workflows import WorkflowTemplate
+from hera.workflows.models import Parameter as ParameterModel
 from hera.workflows.models import (
-    Backoff,
-    ConfigMapKeySelector,
-    EnvVar,
-    EnvVarSource,
-    IntOrString,
-    ResourceRequirements,
-    RetryStrategy,
-    SecretKeySelector,
-    ValueFrom,
     WorkflowMetadata,
     WorkflowSpec,
 )
-from hera.workflows.models import Parameter as ParameterModel
 
-from steps.backups import encryption
-from steps.backups.physical.seeding import access
-from steps.clients.mysql.tls import SETTING, VARIABLE
-from steps.clients.s3 import settings as s3_settings
-from steps.core import template_version
-from steps.core.declare import INPUTS, OUTPUTS, StepCommand
+from steps.core.declare import StepCommand
 from steps.core.parameters import Parameter as StepParameter
 from steps.core.runbook import Declaration, Lock, declarations
-from workflows.building import metrics, sizes
+from workflows.building import metrics
+from workflows.building.containers import PART_OF
 from workflows.building.locks import add_locks
 from workflows.building.notify import add_notifications
 from workflows.building.overrides import IndependentTemplate
+from workflows.building.protection import add_protection
 from workflows.building.rollback import add_rollback
-from workflows.building.security import CONFINED, CONTAINER, SCRATCH
-
-IMAGE = f"ghcr.io/tiphys/step:{version('tiphys')}"
-"""Image of every step, tagged with the package version."""
-
-ARTIFACT_FOLDER = "runs/{{workflow.name}}/{{workflow.uid}}"
-"""Folder in the bucket for a run's artifacts. It includes the run's UID, because run names can be reused."""
-
-REPORT_FOLDER = "{{=trimPrefix(trim(trim(inputs.parameters['s3-prefix']), '/') + '/', '/')}}" + ARTIFACT_FOLDER
-"""`ARTIFACT_FOLDER` with the ``s3-prefix`` setting prepended.
-
-It can be used only in steps with output artifacts, because other steps do not receive that setting.
-"""
-
-RETRYABLE = "asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'"
-"""Default retry condition. All steps that use it are idempotent.
-
-Exit code 75 is :class:`steps.core.errors.Temporary`. Codes 137, 143 and 255 mean that the step was killed or its node
-was lost. The status Error means that the pod was deleted or could not start.
-"""
-
-ONLY_TEMPORARY = "asInt(lastRetry.exitCode) == 75"
-"""Retry condition for steps that must not restart after losing their pod, such as the step that injects a fault."""
+from workflows.building.security import CONFINED
 
 TITLE, LINE = "workflows.argoproj.io/title", "workflows.argoproj.io/description"
 """Annotations that the Argo UI shows in lists instead of the object's name, truncated to the column width."""
@@ -68,180 +30,8 @@ TITLE, LINE = "workflows.argoproj.io/title", "workflows.argoproj.io/description"
 ABOUT = "tiphys.dev/about"
 """Annotation with the full description in Markdown, used by the docs page and the CLI."""
 
-PART_OF = {"app.kubernetes.io/part-of": "tiphys"}
-"""Label that is set on every template and step pod. The tiphys-steps NetworkPolicy uses it to select pods."""
-
-_SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
-PROTECTED = {_SAFE_TO_EVICT: "false", "karpenter.sh/do-not-disrupt": "true"}
-"""Annotations that keep autoscalers from evicting a step's pod."""
-# The cluster autoscaler does not evict a pod with an emptyDir volume unless it is annotated as `safe-to-evict`.
-_EVICTABLE = {_SAFE_TO_EVICT: "true"}
 
 _CLUSTER_MUTEX, _ACCOUNT = "cluster-{{workflow.parameters.cluster}}", Declaration.account
-
-_VARIABLES = {"namespace": "namespace", "workflow": "name"}
-
-
-def container(
-    command: StepCommand,
-    *,
-    retry_when: str | None = RETRYABLE,
-    timeout: str | None = None,
-    s3: bool = False,
-    s3_needed: bool = True,
-    backup_key: bool = False,
-    size: ResourceRequirements = sizes.STEP,
-    image: str = IMAGE,
-    program: Sequence[str] = (),
-    evictable: bool = False,
-) -> Container:
-    """Return a step's container template, with inputs, arguments and outputs taken from the command.
-
-    Args:
-        retry_when: Expression under which Argo retries, up to three times. None disables retries.
-        timeout: Argo duration such as "30m", or None for no limit.
-        s3: Whether to pass the S3 settings and credentials.
-        s3_needed: Whether S3 is required. If false, the pod also starts without the Secret.
-        backup_key: Whether to pass the backup encryption key, if one is configured.
-        size: Resource requests and limits.
-        image: Image that contains the step.
-        program: Command line that starts a custom step. The default is `step NAME`, which runs a built-in step.
-        evictable: Whether Karpenter and the cluster autoscaler may evict the pod to remove its node. Set it for a step
-            that never ends or that runs every few minutes.
-    """
-    name = str(command.name)
-    arguments = [f"--{p.name}={{{{inputs.parameters.{p.name}}}}}" for p in command.parameters]
-    arguments += [f"--{option}={{{{workflow.{_VARIABLES[option]}}}}}" for option in command.internal]
-    environment = [
-        EnvVar(name="TIPHYS_WORKFLOW", value="{{workflow.name}}"),
-        EnvVar(name=template_version.VARIABLE, value=version("tiphys")),
-        _variable(VARIABLE, s3_settings.CONFIG_MAP, SETTING),
-    ]
-    if s3:
-        environment += [
-            _variable(each.name, each.origin, each.key, needed=each.needed and s3_needed)
-            for each in s3_settings.VARIABLES
-        ]
-    if backup_key:
-        environment += [_variable(name, encryption.SECRET, key) for name, key in encryption.VARIABLES.items()]
-        environment.append(_variable(access.VARIABLE, s3_settings.CONFIG_MAP, access.SETTING))
-    retry = None
-    if retry_when is not None:
-        backoff = Backoff(duration="2s", factor=IntOrString(root="2"))
-        retry = RetryStrategy(limit=IntOrString(root="3"), expression=retry_when, backoff=backoff)
-    return Container(
-        name=name,
-        labels=dict(PART_OF),
-        annotations=(_EVICTABLE if evictable else PROTECTED) | sizes.annotation_of(size),
-        image=image,
-        command=list(program) or ["step", name],
-        args=arguments,
-        env=environment,
-        timeout=timeout,
-        retry_strategy=retry,
-        inputs=[
-            *(Parameter(name=p.name) for p in command.parameters),
-            *([prefix_input()] if _output_artifacts(command) else []),
-            *(Artifact(name=artifact_name(file), path=f"{INPUTS}/{file}") for file in command.input_files),
-        ],
-        outputs=[*_output_parameters(command), *_output_artifacts(command)],
-        security_context=CONTAINER,
-        resources=size,
-        volume_mounts=[SCRATCH],
-    )
-
-
-def prefix_input() -> Parameter:
-    """Return the `s3-prefix` input parameter, which a template needs in order to use `REPORT_FOLDER`.
-
-    The value comes from a ConfigMap. Argo uses the default if the key is absent, or if the ConfigMap lacks the label
-    ``workflows.argoproj.io/configmap-type: Parameter`` (`substituteAndGetConfigMapValue` in workflow/common/util.go).
-    """
-    selector = ConfigMapKeySelector(name=s3_settings.CONFIG_MAP, key="s3-prefix")
-    return Parameter(name="s3-prefix", value_from=ValueFrom(config_map_key_ref=selector, default=""))
-
-
-def _variable(name: str, origin: str, key: str, *, needed: bool = False) -> EnvVar:
-    """Return an environment variable from a ConfigMap or Secret key. The key is optional unless `needed` is true."""
-    optional = None if needed else True
-    if origin == s3_settings.CONFIG_MAP:
-        selector = ConfigMapKeySelector(name=origin, key=key, optional=optional)
-        return EnvVar(name=name, value_from=EnvVarSource(config_map_key_ref=selector))
-    secret = SecretKeySelector(name=origin, key=key, optional=optional)
-    return EnvVar(name=name, value_from=EnvVarSource(secret_key_ref=secret))
-
-
-def artifact_name(file: str) -> str:
-    """Return the artifact name for a file, which is the file name with dots replaced by hyphens."""
-    return file.replace(".", "-")
-
-
-def _output_fields(command: StepCommand) -> list[dataclasses.Field[object]]:
-    return list(dataclasses.fields(command.outputs)) if command.outputs else []
-
-
-def _output_parameters(command: StepCommand) -> list[Parameter]:
-    parameters = []
-    for field in _output_fields(command):
-        if "file" in field.metadata:
-            continue
-        name = field.name.replace("_", "-")
-        parameters.append(
-            Parameter(
-                name=name,
-                description=field.metadata.get("help"),
-                global_name=name if field.metadata.get("global") else None,
-                value_from=ValueFrom(path=f"{OUTPUTS}/{name}", default=""),
-            )
-        )
-    return parameters
-
-
-def _output_artifacts(command: StepCommand) -> list[S3Artifact]:
-    files = [field.metadata["file"] for field in _output_fields(command) if "file" in field.metadata]
-    return [
-        S3Artifact(
-            name=artifact_name(file),
-            path=f"{OUTPUTS}/{file}",
-            key=f"{REPORT_FOLDER}/{file}",
-            archive=NoneArchiveStrategy(),
-            optional=True,
-        )
-        for file in files
-    ]
-
-
-def call(
-    command: StepCommand,
-    template: Container,
-    *,
-    name: str | None = None,
-    when: str | None = None,
-    artifacts: Mapping[str, str] | None = None,
-    values: Mapping[str, str] | None = None,
-) -> Step:
-    """Add a step to the open Steps template. Its options default to the workflow parameters of the same names.
-
-    Args:
-        template: The command's container template.
-        name: Step name. Defaults to the command's name.
-        when: Argo `when` condition.
-        artifacts: Source of each input artifact, by file name, such as
-            ``{{steps.measure.outputs.artifacts.measurement-json}}``.
-        values: Option values to use instead of workflow parameters.
-    """
-    own_values = values or {}
-    arguments: list[Parameter | Artifact] = [
-        Parameter(name=p.name, value=own_values.get(p.name, f"{{{{workflow.parameters.{p.name}}}}}"))
-        for p in command.parameters
-    ]
-    arguments += [Artifact(name=artifact_name(file), from_=source) for file, source in (artifacts or {}).items()]
-    return Step(name=name or str(command.name), template=template.name, arguments=arguments, when=when)
-
-
-def output_of(command: StepCommand, name: str) -> str:
-    """Return the Argo variable for an output parameter of the step that `call` added for `command`."""
-    return f"{{{{steps.{command.name}.outputs.parameters.{name}}}}}"
 
 
 def workflow_parameters(commands: Iterable[StepCommand]) -> list[ParameterModel]:
@@ -281,16 +71,11 @@ class _NotifyingTemplate(IndependentTemplate):
     declaration: Declaration | None = None
 
     def extend(self, spec: WorkflowSpec) -> None:
-        # The import is deferred, because the approval form is built with this module.
-        from workflows.building.protection import add_protection
-
         assert self.declaration
-        # The templates of built-in runbooks call their rollbacks themselves.
-        if self.declaration.rollback and not self.declaration.rollback.startswith("steps."):
-            add_rollback(self.declaration, spec, container)
+        add_rollback(self.declaration, spec)
         add_protection(self.declaration, spec)
         add_locks(self.declaration, spec)
-        add_notifications(str(self.name), spec, container)
+        add_notifications(str(self.name), spec)
 
 
 def runbook(

@@ -7,7 +7,7 @@ a global output, which all later steps read. A runbook that has its own approval
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from hera.workflows import WorkflowTemplate
 from hera.workflows.models import (
@@ -23,16 +23,20 @@ from hera.workflows.models import (
     WorkflowStep,
 )
 
+from steps.cluster.policy import approved_plan
 from steps.cluster.policy.protection import APPROVED_AT, ASKS, CAN_ASK, RUN_SECONDS
-from steps.core.declare import OUTPUTS
-from steps.core.runbook import Declaration, Disruption
-from workflows.building.drills import approval_of
+from steps.core.outputs import OUTPUTS
+from steps.core.runbook import Declaration
+from steps.drills.approval import drill_approval
+from workflows.building.approval import APPROVAL, approval_of
+from workflows.building.containers import internal_output, internal_value
 
-_APPROVAL, _APPROVED_AT, _CAN_ASK = "approval", "approved-at", "can-ask"
+_APPROVED_AT, _CAN_ASK = "approved-at", "can-ask"
 _ENVIRONMENT = {
     CAN_ASK: f"{{{{inputs.parameters.{_CAN_ASK}}}}}",
     APPROVED_AT: f"{{{{=workflow.outputs?.parameters?.['{_APPROVED_AT}'] ?? ''}}}}",
     RUN_SECONDS: "{{workflow.duration}}",
+    approved_plan.VARIABLE: internal_value(approved_plan.APPROVED),
 }
 
 Templates = dict[str, Template]
@@ -40,8 +44,7 @@ Templates = dict[str, Template]
 
 def needs_approval(declaration: Declaration) -> bool:
     """Return whether a runbook needs approval on a protected cluster, because it changes or disrupts the cluster."""
-    disrupts = any(each is not Disruption.NONE for each in declaration.disruptions.values())
-    return bool(declaration.changes) or declaration.approval or disrupts
+    return declaration.needs_approval
 
 
 def add_protection(declaration: Declaration, spec: WorkflowSpec) -> None:
@@ -52,13 +55,16 @@ def add_protection(declaration: Declaration, spec: WorkflowSpec) -> None:
     templates = {template.name or "": template for template in spec.templates}
     entry = templates[str(spec.entrypoint)]
     reached = list(_reached(templates, entry))
-    if templates.get(_APPROVAL) in reached:
+    if templates.get(APPROVAL) in reached:
         # Check only the step that makes the change. The preflight precedes the approval, and reports change nothing.
-        checked = [each for each in reached[reached.index(templates[_APPROVAL]) :] if _has_target(each)][:1]
+        position = reached.index(templates[APPROVAL])
+        checked = [each for each in reached[position:] if _has_target(each)][:1]
+        planning = [each for each in reached[:position] if _has_target(each)]
     else:
         checked = [each for each in templates.values() if each in reached and _has_target(each)]
         if not checked:
             return
+        planning = checked
         templates |= _approval_templates(name, checked[0])
         if entry.container:
             arguments = _passed(_input_names(entry), "workflow")
@@ -68,10 +74,15 @@ def add_protection(declaration: Declaration, spec: WorkflowSpec) -> None:
         _ask_first(templates, entry)
     for template in checked:
         _add_check(template)
+    for template in planning:
+        _add_output(template, internal_output(approved_plan.REQUESTED))
+    if answer := templates.get(str(drill_approval.name)):
+        _add_variables(answer, {approved_plan.VARIABLE: internal_value(approved_plan.REQUESTED)})
+        _add_output(answer, internal_output(approved_plan.APPROVED))
     answered = ValueFrom(parameter="{{steps.form.finishedAt}}")
     approved_at = Parameter(name=_APPROVED_AT, global_name=_APPROVED_AT, value_from=answered)
     approved_at.description = "Time of the approval, if the run needed one."
-    templates[_APPROVAL].outputs = Outputs(parameters=[approved_at])
+    templates[APPROVAL].outputs = Outputs(parameters=[approved_at])
     spec.templates = list(templates.values())
 
 
@@ -103,13 +114,21 @@ def _approval_templates(name: str, working: Template) -> Templates:
 
 
 def _add_check(template: Template) -> None:
-    assert template.container and template.inputs
-    variables = [EnvVar(name=name, value=value) for name, value in _ENVIRONMENT.items()]
-    template.container.env = [*(template.container.env or []), *variables]
+    assert template.inputs
+    _add_variables(template, _ENVIRONMENT)
     template.inputs.parameters = [*(template.inputs.parameters or []), Parameter(name=_CAN_ASK, value="false")]
+    _add_output(template, Parameter(name=ASKS, value_from=ValueFrom(path=f"{OUTPUTS}/{ASKS}", default="false")))
+
+
+def _add_variables(template: Template, variables: Mapping[str, str]) -> None:
+    assert template.container
+    added = [EnvVar(name=name, value=value) for name, value in variables.items()]
+    template.container.env = [*(template.container.env or []), *added]
+
+
+def _add_output(template: Template, output: Parameter) -> None:
     template.outputs = template.outputs or Outputs()
-    asks = Parameter(name=ASKS, value_from=ValueFrom(path=f"{OUTPUTS}/{ASKS}", default="false"))
-    template.outputs.parameters = [*(template.outputs.parameters or []), asks]
+    template.outputs.parameters = [*(template.outputs.parameters or []), output]
 
 
 def _ask_first(templates: Templates, template: Template) -> None:
@@ -146,10 +165,30 @@ def _ask_after(templates: Templates, template: Template, index: int) -> None:
     for later in (each for group in template.steps[index + 1 :] for each in group.root):
         later.when = f"{asks} != true" + (f" && ({later.when})" if later.when else "")
     names = _input_names(template)
-    approve = WorkflowStep(name=_APPROVAL, template=again, arguments=_passed(names, "inputs"), when=f"{asks} == true")
-    template.steps.insert(index + 1, ParallelSteps(root=[approve]))
+    if len(template.steps) > 1:
+        asks = _group_steps(templates, template, asks)
+    approve = WorkflowStep(name=APPROVAL, template=again, arguments=_passed(names, "inputs"), when=f"{asks} == true")
+    template.steps.append(ParallelSteps(root=[approve]))
     repeat = WorkflowStep(name="approved", template=template.name, arguments=_passed(names, "inputs"))
-    templates[again] = _steps(again, names, WorkflowStep(name="request", template=_APPROVAL), repeat)
+    templates[again] = _steps(again, names, WorkflowStep(name="request", template=APPROVAL), repeat)
+
+
+def _group_steps(templates: Templates, template: Template, asks: str) -> str:
+    """Move the steps of `template` into one of their own, so that they hold the run's mutex without a gap.
+
+    Return the variable that replaces `asks` in `template`.
+    """
+    group = template.model_copy(update={"name": f"{template.name}-steps"}, deep=True)
+    _add_output(group, Parameter(name=ASKS, value_from=ValueFrom(parameter=asks)))
+    templates[str(group.name)] = group
+    call = WorkflowStep(name=template.name, template=group.name, arguments=_passed(_input_names(template), "inputs"))
+    template.steps = [ParallelSteps(root=[call])]
+    outputs = f"steps.{call.name}.outputs"
+    for parameter in (template.outputs and template.outputs.parameters) or []:
+        parameter.value_from = ValueFrom(parameter=f"{{{{{outputs}.parameters.{parameter.name}}}}}")
+    for artifact in (template.outputs and template.outputs.artifacts) or []:
+        artifact.from_ = f"{{{{{outputs}.artifacts.{artifact.name}}}}}"
+    return f"{{{{{outputs}.parameters.{ASKS}}}}}"
 
 
 def _input_names(template: Template) -> list[str]:

@@ -1,4 +1,4 @@
-"""Adds the exit handler that runs the rollback of a runbook that is written with the public API."""
+"""Adds the exit handler that rolls a run back, and skips it if the run cannot have changed anything."""
 
 from __future__ import annotations
 
@@ -8,23 +8,65 @@ from pathlib import PurePosixPath
 from hera.workflows import Container
 from hera.workflows.models import Arguments, EnvVar, ParallelSteps, Parameter, Template, WorkflowSpec, WorkflowStep
 
-from steps.core.runbook import Declaration
+from steps.core.outputs import UNCHANGED
+from steps.core.parameters import as_text
+from steps.core.runbook import Declaration, declarations
 from steps.orchestration.rollback import custom
 from steps.orchestration.rollback.step import drill_undo
+from workflows.building.containers import container, internal_value
+from workflows.building.locks import dry_run_expression
 from workflows.building.overrides import AFTER_FAILURE
 
 NAME = "rollback"
+HANDLER = "afterwards"
 
 
-def add_rollback(runbook: Declaration, spec: WorkflowSpec, container: Callable[..., Container]) -> None:
-    """Make `drill-undo` the exit handler, in the image of the runbook's first custom step.
-
-    Args:
-        container: :func:`workflows.building.pack.container`. It is passed in to avoid a circular import.
+def add_rollback(runbook: Declaration, spec: WorkflowSpec, container: Callable[..., Container] = container) -> None:
+    """Add the exit handler that a declaration needs, unless the template of a built-in runbook has its own.
 
     Raises:
-        ValueError: The template has its own exit handler, or no custom step.
+        ValueError: A custom runbook declares a rollback, and has its own exit handler or no custom step.
     """
+    if runbook.rollback and not runbook.rollback.startswith("steps."):
+        _add_custom_handler(runbook, spec, container)
+    elif runbook.cluster_lock and not spec.on_exit:
+        undo = container(drill_undo, timeout=f"{runbook.rollback_seconds // 60}m")._build_template()
+        # Drop the template of an earlier call. Hera automatically adds every template that is built in a `with` block.
+        spec.templates = [each for each in spec.templates or [] if each.name != undo.name]
+        _add_handler(spec, HANDLER, "roll-back", undo, keep_ledger=not runbook.work_tables)
+    elif runbook.name not in declarations():
+        return  # A custom exit handler may do more than roll back.
+    handler = next((each for each in spec.templates or [] if each.name == spec.on_exit), None)
+    if handler is None or not runbook.needs_approval:
+        return
+    conditions = _conditions_of_a_change(runbook, spec)
+    for step in (step for group in handler.steps or [] for step in group.root):
+        step.when = " && ".join(filter(None, [*conditions, step.when])) or None
+
+
+def _conditions_of_a_change(runbook: Declaration, spec: WorkflowSpec) -> list[str]:
+    """Return conditions that hold unless the run is known to have changed nothing."""
+    conditions = []
+    if is_dry := dry_run_expression(runbook, (spec.arguments and spec.arguments.parameters) or []):
+        conditions.append(f"{{{{={is_dry}}}}} != true")
+    outputs = [
+        each for template in spec.templates or [] if template.outputs for each in template.outputs.parameters or []
+    ]
+    if any(each.name == UNCHANGED for each in outputs):
+        conditions.append(f"'{internal_value(UNCHANGED)}' != 'true'")
+    return conditions
+
+
+def _add_handler(spec: WorkflowSpec, name: str, step: str, undo: Template, *, keep_ledger: bool) -> None:
+    values = {"cluster": "{{workflow.parameters.cluster}}", "keep-ledger": as_text(keep_ledger)}
+    arguments = Arguments(parameters=[Parameter(name=key, value=value) for key, value in values.items()])
+    call = WorkflowStep(name=step, template=undo.name, arguments=arguments, when=AFTER_FAILURE)
+    spec.templates = [*(spec.templates or []), undo, Template(name=name, steps=[ParallelSteps(root=[call])])]
+    spec.on_exit = name
+
+
+def _add_custom_handler(runbook: Declaration, spec: WorkflowSpec, container: Callable[..., Container]) -> None:
+    """Run the rollback in the image of the runbook's first custom step, because only that image has its code."""
     # Drop the template of an earlier call. Hera automatically adds every template that is built in a `with` block.
     templates = [each for each in spec.templates or [] if each.name != f"{NAME}-step"]
     own = [each.container for each in templates if each.container and (each.container.command or [])[:1] != ["step"]]
@@ -44,8 +86,5 @@ def add_rollback(runbook: Declaration, spec: WorkflowSpec, container: Callable[.
     # Pass on the step's own variables, such as the S3 settings, unless they depend on its inputs.
     undo.container.env = [each for each in own[0].env or [] if "inputs." not in (each.value or "")]
     undo.container.env += [EnvVar(name=custom.FOLDER, value=folder) for folder in folders[:1]]
-    values = {"cluster": "{{workflow.parameters.cluster}}", "keep-ledger": "true"}
-    arguments = Arguments(parameters=[Parameter(name=name, value=value) for name, value in values.items()])
-    call = WorkflowStep(name=NAME, template=undo.name, arguments=arguments, when=AFTER_FAILURE)
-    spec.templates = [*templates, undo, Template(name=NAME, steps=[ParallelSteps(root=[call])])]
-    spec.on_exit = NAME
+    spec.templates = templates
+    _add_handler(spec, NAME, NAME, undo, keep_ledger=True)

@@ -208,9 +208,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-runbooks
-  synchronization:
-    mutexes:
-      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -393,6 +390,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -552,6 +554,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -1054,6 +1058,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -1075,6 +1081,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1208,13 +1226,13 @@ spec:
               error: true
               failed: true
             template: drill-undo
-            when: '{{workflow.parameters.dry-run}} != true'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'''
         - - name: drill-late-report
             continueOn:
               error: true
               failed: true
             template: drill-late-report
-            when: '{{workflow.status}} != Succeeded'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
         - - name: drill-undo-again
             arguments:
               parameters:
@@ -1223,7 +1241,7 @@ spec:
                 - name: keep-ledger
                   value: '{{workflow.parameters.keep-ledger}}'
             template: drill-undo
-            when: '{{workflow.status}} == Succeeded && {{steps.drill-undo.status}} != Succeeded && {{steps.drill-undo.status}} != Skipped'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} == Succeeded && {{steps.drill-undo.status}} != Succeeded && {{steps.drill-undo.status}} != Skipped'
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -1238,8 +1256,6 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: failover-drill-wait-for-repairs-lock
         - - name: drill-preflight
             arguments:
               parameters:
@@ -1257,14 +1273,93 @@ spec:
                   value: '{{workflow.parameters.app-verify-tls}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
-            template: drill-preflight
+            template: failover-drill-drill-preflight-run
         - - name: approval
             template: approval
             when: '{{steps.drill-preflight.outputs.parameters.needs-approval}} == true'
         - - name: drill
-            template: failover-drill-drill-slot
+            template: failover-drill-drill-run
             when: '{{steps.drill-preflight.outputs.parameters.go}} == true'
-    - name: failover-drill-drill-lock
+    - name: failover-drill-drill-preflight-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: fault
+          - name: survivor
+          - name: allow-outage
+          - name: app-url
+          - name: app-verify-tls
+          - name: dry-run
+      outputs:
+        parameters:
+          - name: go
+            valueFrom:
+              parameter: '{{steps.drill-preflight.outputs.parameters.go}}'
+          - name: needs-approval
+            valueFrom:
+              parameter: '{{steps.drill-preflight.outputs.parameters.needs-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: failover-drill-drill-preflight-run-wait-for-repairs-lock
+        - - name: drill-preflight
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: fault
+                  value: '{{inputs.parameters.fault}}'
+                - name: survivor
+                  value: '{{inputs.parameters.survivor}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: app-url
+                  value: '{{inputs.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{inputs.parameters.app-verify-tls}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+            template: drill-preflight
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+    - name: failover-drill-drill-preflight-run-wait-for-repairs-lock
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: failover-drill-drill-run
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: failover-drill-drill-run-wait-for-repairs-lock
+        - - name: drill
+            template: failover-drill-drill-run-slot
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: failover-drill-drill-run-lock
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1277,7 +1372,7 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: failover-drill-drill-slot
+    - name: failover-drill-drill-run-slot
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1286,16 +1381,13 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: drill
-            template: failover-drill-drill-lock
+            template: failover-drill-drill-run-lock
       synchronization:
         semaphores:
           - configMapKeyRef:
               name: tiphys-settings
               key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: wait-for-repairs
-      suspend:
-        duration: "0"
-    - name: failover-drill-wait-for-repairs-lock
+    - name: failover-drill-drill-run-wait-for-repairs-lock
       retryStrategy:
         backoff:
           duration: "1s"

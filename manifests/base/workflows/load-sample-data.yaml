@@ -82,9 +82,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-runbooks
-  synchronization:
-    mutexes:
-      - name: cluster-{{workflow.parameters.cluster}}
   templates:
     - metadata:
         annotations:
@@ -125,6 +122,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -195,6 +194,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -231,6 +235,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -252,6 +258,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -312,8 +330,6 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: load-sample-data-gate-wait-for-repairs-lock
         - - name: load-sample-data
             arguments:
               parameters:
@@ -331,7 +347,7 @@ spec:
                   value: '{{workflow.parameters.replace}}'
                 - name: can-ask
                   value: "true"
-            template: load-sample-data-gate-load-sample-data-slot
+            template: load-sample-data-gate-load-sample-data-run
         - - name: approval
             template: load-sample-data-gate-approved
             when: '{{steps.load-sample-data.outputs.parameters.asks-approval}} == true'
@@ -347,7 +363,52 @@ spec:
             template: approval
         - - name: approved
             template: load-sample-data-gate
-    - name: load-sample-data-gate-load-sample-data-lock
+    - name: load-sample-data-gate-load-sample-data-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: rows
+          - name: schema
+          - name: seed
+          - name: parallel
+          - name: replace
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.load-sample-data.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: load-sample-data-gate-load-sample-data-run-wait-for-repairs-lock
+        - - name: load-sample-data
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: rows
+                  value: '{{inputs.parameters.rows}}'
+                - name: schema
+                  value: '{{inputs.parameters.schema}}'
+                - name: seed
+                  value: '{{inputs.parameters.seed}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: load-sample-data-gate-load-sample-data-run-slot
+      synchronization:
+        mutexes:
+          - name: cluster-{{workflow.parameters.cluster}}
+    - name: load-sample-data-gate-load-sample-data-run-lock
       inputs:
         parameters:
           - name: cluster
@@ -390,7 +451,7 @@ spec:
       synchronization:
         mutexes:
           - name: change-{{workflow.parameters.cluster}}
-    - name: load-sample-data-gate-load-sample-data-slot
+    - name: load-sample-data-gate-load-sample-data-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -429,7 +490,7 @@ spec:
                   value: '{{inputs.parameters.replace}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: load-sample-data-gate-load-sample-data-lock
+            template: load-sample-data-gate-load-sample-data-run-lock
       synchronization:
         semaphores:
           - configMapKeyRef:
@@ -438,7 +499,7 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
-    - name: load-sample-data-gate-wait-for-repairs-lock
+    - name: load-sample-data-gate-load-sample-data-run-wait-for-repairs-lock
       retryStrategy:
         backoff:
           duration: "1s"

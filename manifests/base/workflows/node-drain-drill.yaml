@@ -239,9 +239,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-drains
-  synchronization:
-    mutexes:
-      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -435,6 +432,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -609,6 +611,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -1117,6 +1121,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -1138,6 +1144,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1286,13 +1304,13 @@ spec:
               error: true
               failed: true
             template: drill-undo
-            when: '{{workflow.parameters.dry-run}} != true'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'''
         - - name: drill-late-report
             continueOn:
               error: true
               failed: true
             template: drill-late-report
-            when: '{{workflow.status}} != Succeeded'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
         - - name: drill-undo-again
             arguments:
               parameters:
@@ -1301,7 +1319,7 @@ spec:
                 - name: keep-ledger
                   value: '{{workflow.parameters.keep-ledger}}'
             template: drill-undo
-            when: '{{workflow.status}} == Succeeded && {{steps.drill-undo.status}} != Succeeded && {{steps.drill-undo.status}} != Skipped'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} == Succeeded && {{steps.drill-undo.status}} != Succeeded && {{steps.drill-undo.status}} != Skipped'
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -1316,8 +1334,6 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: node-drain-drill-wait-for-repairs-lock
         - - name: drain-preflight
             arguments:
               parameters:
@@ -1345,7 +1361,7 @@ spec:
                   value: '{{workflow.parameters.app-verify-tls}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
-            template: drain-preflight
+            template: node-drain-drill-drain-preflight-run
         - - name: approval
             template: approval
             when: '{{steps.drain-preflight.outputs.parameters.needs-approval}} == true'
@@ -1354,9 +1370,113 @@ spec:
               parameters:
                 - name: node
                   value: '{{steps.drain-preflight.outputs.parameters.node}}'
-            template: node-drain-drill-drill-slot
+            template: node-drain-drill-drill-run
             when: '{{steps.drain-preflight.outputs.parameters.go}} == true'
-    - name: node-drain-drill-drill-lock
+    - name: node-drain-drill-drain-preflight-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: target
+          - name: node
+          - name: switchover-first
+          - name: eviction-seconds
+          - name: delete-emptydir-data
+          - name: force
+          - name: empty-dir
+          - name: unmanaged
+          - name: app-url
+          - name: app-verify-tls
+          - name: dry-run
+      outputs:
+        parameters:
+          - name: go
+            valueFrom:
+              parameter: '{{steps.drain-preflight.outputs.parameters.go}}'
+          - name: needs-approval
+            valueFrom:
+              parameter: '{{steps.drain-preflight.outputs.parameters.needs-approval}}'
+          - name: node
+            valueFrom:
+              parameter: '{{steps.drain-preflight.outputs.parameters.node}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: node-drain-drill-drain-preflight-run-wait-for-repairs-lock
+        - - name: drain-preflight
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: target
+                  value: '{{inputs.parameters.target}}'
+                - name: node
+                  value: '{{inputs.parameters.node}}'
+                - name: switchover-first
+                  value: '{{inputs.parameters.switchover-first}}'
+                - name: eviction-seconds
+                  value: '{{inputs.parameters.eviction-seconds}}'
+                - name: delete-emptydir-data
+                  value: '{{inputs.parameters.delete-emptydir-data}}'
+                - name: force
+                  value: '{{inputs.parameters.force}}'
+                - name: empty-dir
+                  value: '{{inputs.parameters.empty-dir}}'
+                - name: unmanaged
+                  value: '{{inputs.parameters.unmanaged}}'
+                - name: app-url
+                  value: '{{inputs.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{inputs.parameters.app-verify-tls}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+            template: drain-preflight
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+    - name: node-drain-drill-drain-preflight-run-wait-for-repairs-lock
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: node-drain-drill-drill-run
+      inputs:
+        parameters:
+          - name: node
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: node-drain-drill-drill-run-wait-for-repairs-lock
+        - - name: drill
+            arguments:
+              parameters:
+                - name: node
+                  value: '{{inputs.parameters.node}}'
+            template: node-drain-drill-drill-run-slot
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: node-drain-drill-drill-run-lock
       inputs:
         parameters:
           - name: node
@@ -1376,7 +1496,7 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: node-drain-drill-drill-slot
+    - name: node-drain-drill-drill-run-slot
       inputs:
         parameters:
           - name: node
@@ -1392,16 +1512,13 @@ spec:
               parameters:
                 - name: node
                   value: '{{inputs.parameters.node}}'
-            template: node-drain-drill-drill-lock
+            template: node-drain-drill-drill-run-lock
       synchronization:
         semaphores:
           - configMapKeyRef:
               name: tiphys-settings
               key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: wait-for-repairs
-      suspend:
-        duration: "0"
-    - name: node-drain-drill-wait-for-repairs-lock
+    - name: node-drain-drill-drill-run-wait-for-repairs-lock
       retryStrategy:
         backoff:
           duration: "1s"

@@ -76,9 +76,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-rebuilds
-  synchronization:
-    mutexes:
-      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -165,6 +162,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -214,6 +216,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -357,6 +361,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -378,6 +384,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -443,7 +461,7 @@ spec:
               error: true
               failed: true
             template: drill-undo
-            when: '{{workflow.status}} != Succeeded'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -469,7 +487,7 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
-            template: rebuild-preflight
+            template: rebuild-rebuild-preflight-run
         - - name: approval
             template: approval
             when: '{{steps.rebuild-preflight.outputs.parameters.needs-approval}} == true'
@@ -488,8 +506,86 @@ spec:
                   value: '{{steps.rebuild-preflight.outputs.parameters.claim-uid}}'
                 - name: errant-gtids
                   value: '{{steps.rebuild-preflight.outputs.parameters.errant-gtids}}'
-            template: rebuild-member
+            template: rebuild-rebuild-member-run
             when: '{{steps.rebuild-preflight.outputs.parameters.go}} == true'
+    - name: rebuild-rebuild-preflight-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: member
+          - name: accept
+          - name: dry-run
+      outputs:
+        parameters:
+          - name: claim-uid
+            valueFrom:
+              parameter: '{{steps.rebuild-preflight.outputs.parameters.claim-uid}}'
+          - name: errant-gtids
+            valueFrom:
+              parameter: '{{steps.rebuild-preflight.outputs.parameters.errant-gtids}}'
+          - name: go
+            valueFrom:
+              parameter: '{{steps.rebuild-preflight.outputs.parameters.go}}'
+          - name: needs-approval
+            valueFrom:
+              parameter: '{{steps.rebuild-preflight.outputs.parameters.needs-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: rebuild-preflight
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: member
+                  value: '{{inputs.parameters.member}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+            template: rebuild-preflight
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: rebuild-rebuild-member-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: member
+          - name: accept
+          - name: timeout-seconds
+          - name: claim-uid
+          - name: errant-gtids
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: rebuild-member
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: member
+                  value: '{{inputs.parameters.member}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+                - name: claim-uid
+                  value: '{{inputs.parameters.claim-uid}}'
+                - name: errant-gtids
+                  value: '{{inputs.parameters.errant-gtids}}'
+            template: rebuild-member
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -91,9 +91,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-verifications
-  synchronization:
-    mutexes:
-      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-recover-'' : ''recover-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -297,6 +294,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -460,6 +462,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -721,6 +725,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -742,6 +748,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -802,7 +820,7 @@ spec:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
             template: recover-remove
-            when: '{{workflow.parameters.dry-run}} != true'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'''
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -838,7 +856,7 @@ spec:
                   value: '{{workflow.parameters.replace}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
-            template: recover-preflight
+            template: recover-recover-preflight-run
         - - name: approval
             template: approval
             when: '{{steps.recover-preflight.outputs.parameters.needs-approval}} == true'
@@ -859,8 +877,101 @@ spec:
                   value: '{{workflow.parameters.replace}}'
                 - name: request
                   value: '{{steps.recover-preflight.outputs.parameters.request}}'
-            template: recover-table
+            template: recover-recover-table-run
             when: '{{steps.recover-preflight.outputs.parameters.go}} == true'
+    - name: recover-recover-preflight-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: tables
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: backup
+          - name: replace
+          - name: dry-run
+      outputs:
+        parameters:
+          - name: go
+            valueFrom:
+              parameter: '{{steps.recover-preflight.outputs.parameters.go}}'
+          - name: needs-approval
+            valueFrom:
+              parameter: '{{steps.recover-preflight.outputs.parameters.needs-approval}}'
+          - name: request
+            valueFrom:
+              parameter: '{{steps.recover-preflight.outputs.parameters.request}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: recover-preflight
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+            template: recover-preflight
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-recover-'' : ''recover-''}}{{workflow.parameters.cluster}}'
+    - name: recover-recover-table-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: replace
+          - name: request
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: recover-table
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: request
+                  value: '{{inputs.parameters.request}}'
+            template: recover-table
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-recover-'' : ''recover-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -80,9 +80,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-repairs
-  synchronization:
-    mutexes:
-      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -261,6 +258,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -406,6 +408,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -549,6 +553,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -570,6 +576,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -635,7 +653,7 @@ spec:
               error: true
               failed: true
             template: drill-undo
-            when: '{{workflow.status}} != Succeeded'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', '''']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -663,7 +681,7 @@ spec:
                   value: '{{workflow.parameters.fenced}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
-            template: repair-preflight
+            template: repair-repair-preflight-run
         - - name: approval
             template: approval
             when: '{{steps.repair-preflight.outputs.parameters.needs-approval}} == true'
@@ -682,8 +700,86 @@ spec:
                   value: '{{workflow.parameters.timeout-seconds}}'
                 - name: kept-gtids
                   value: '{{steps.repair-preflight.outputs.parameters.kept-gtids}}'
-            template: repair-cluster
+            template: repair-repair-cluster-run
             when: '{{steps.repair-preflight.outputs.parameters.go}} == true'
+    - name: repair-repair-preflight-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: accept
+          - name: from
+          - name: fenced
+          - name: dry-run
+      outputs:
+        parameters:
+          - name: go
+            valueFrom:
+              parameter: '{{steps.repair-preflight.outputs.parameters.go}}'
+          - name: kept-gtids
+            valueFrom:
+              parameter: '{{steps.repair-preflight.outputs.parameters.kept-gtids}}'
+          - name: needs-approval
+            valueFrom:
+              parameter: '{{steps.repair-preflight.outputs.parameters.needs-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: repair-preflight
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: from
+                  value: '{{inputs.parameters.from}}'
+                - name: fenced
+                  value: '{{inputs.parameters.fenced}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+            template: repair-preflight
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: repair-repair-cluster-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: accept
+          - name: from
+          - name: fenced
+          - name: timeout-seconds
+          - name: kept-gtids
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: repair-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: from
+                  value: '{{inputs.parameters.from}}'
+                - name: fenced
+                  value: '{{inputs.parameters.fenced}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+                - name: kept-gtids
+                  value: '{{inputs.parameters.kept-gtids}}'
+            template: repair-cluster
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

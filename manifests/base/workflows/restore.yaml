@@ -199,9 +199,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-runbooks
-  synchronization:
-    mutexes:
-      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -370,6 +367,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -475,6 +474,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -643,6 +647,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -684,6 +690,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -853,6 +864,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -894,6 +907,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -949,6 +967,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -1038,6 +1058,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1213,6 +1238,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -1387,6 +1414,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1404,189 +1436,11 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: find-backup
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: backup
-                  value: '{{workflow.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{workflow.parameters.from-cluster}}'
-                - name: schemas
-                  value: '{{workflow.parameters.schemas}}'
-                - name: tables
-                  value: '{{workflow.parameters.tables}}'
-                - name: invisible-key
-                  value: '{{workflow.parameters.invisible-key}}'
-                - name: version
-                  value: '{{workflow.parameters.version}}'
-                - name: until
-                  value: '{{workflow.parameters.until}}'
-                - name: until-gtid
-                  value: '{{workflow.parameters.until-gtid}}'
-                - name: before-gtid
-                  value: '{{workflow.parameters.before-gtid}}'
-                - name: skip-gtid
-                  value: '{{workflow.parameters.skip-gtid}}'
-                - name: servers
-                  value: '{{workflow.parameters.servers}}'
-                - name: clone
-                  value: '{{workflow.parameters.clone}}'
-                - name: mycnf
-                  value: '{{workflow.parameters.mycnf}}'
-                - name: accept-missing
-                  value: '{{workflow.parameters.accept-missing}}'
-                - name: like
-                  value: '{{workflow.parameters.like}}'
-                - name: routers
-                  value: '{{workflow.parameters.routers}}'
-                - name: storage
-                  value: '{{workflow.parameters.storage}}'
-                - name: keep-events-disabled
-                  value: '{{workflow.parameters.keep-events-disabled}}'
-                - name: abandon
-                  value: '{{workflow.parameters.abandon}}'
-                - name: dry-run
-                  value: '{{workflow.parameters.dry-run}}'
-                - name: can-ask
-                  value: "true"
-            template: create-and-restore-find-backup-slot
+        - - name: create-and-restore
+            template: create-and-restore-create-and-restore-run
         - - name: approval
             template: create-and-restore-approved
-            when: '{{steps.find-backup.outputs.parameters.asks-approval}} == true'
-        - - name: clone-backup
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: backup
-                  value: '{{steps.find-backup.outputs.parameters.found}}'
-                - name: like
-                  value: '{{workflow.parameters.like}}'
-                - name: servers
-                  value: '{{workflow.parameters.servers}}'
-                - name: routers
-                  value: '{{workflow.parameters.routers}}'
-                - name: storage
-                  value: '{{workflow.parameters.storage}}'
-                - name: version
-                  value: '{{workflow.parameters.version}}'
-                - name: mycnf
-                  value: '{{workflow.parameters.mycnf}}'
-                - name: environment
-                  value: '{{workflow.parameters.environment}}'
-                - name: drills
-                  value: '{{workflow.parameters.drills}}'
-                - name: start-with
-                  value: '{{steps.find-backup.outputs.parameters.servers}}'
-                - name: request
-                  value: '{{steps.find-backup.outputs.parameters.request}}'
-            template: create-and-restore-clone-backup-slot
-            when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true && ({{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{steps.find-backup.outputs.parameters.kind}}'' == ''physical'')'
-        - - name: create-copy
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: backup
-                  value: '{{steps.find-backup.outputs.parameters.found}}'
-                - name: like
-                  value: '{{workflow.parameters.like}}'
-                - name: servers
-                  value: '{{workflow.parameters.servers}}'
-                - name: start-with
-                  value: '{{steps.find-backup.outputs.parameters.servers}}'
-                - name: routers
-                  value: '{{workflow.parameters.routers}}'
-                - name: storage
-                  value: '{{workflow.parameters.storage}}'
-                - name: version
-                  value: '{{steps.find-backup.outputs.parameters.version}}'
-                - name: mycnf
-                  value: '{{steps.find-backup.outputs.parameters.overrides}}'
-                - name: environment
-                  value: '{{workflow.parameters.environment}}'
-                - name: drills
-                  value: '{{workflow.parameters.drills}}'
-                - name: request
-                  value: '{{steps.find-backup.outputs.parameters.request}}'
-            template: create-and-restore-create-copy-slot
-            when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true && ({{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{workflow.parameters.like}}'' != '''')'
-        - - name: deploy-cluster
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: servers
-                  value: '{{steps.find-backup.outputs.parameters.servers}}'
-                - name: routers
-                  value: '{{steps.find-backup.outputs.parameters.routers}}'
-                - name: version
-                  value: '{{steps.find-backup.outputs.parameters.version}}'
-                - name: mycnf
-                  value: '{{steps.find-backup.outputs.parameters.mycnf}}'
-                - name: storage
-                  value: '{{steps.find-backup.outputs.parameters.storage}}'
-                - name: environment
-                  value: '{{workflow.parameters.environment}}'
-                - name: drills
-                  value: '{{workflow.parameters.drills}}'
-                - name: backups
-                  value: '{{workflow.parameters.backups}}'
-                - name: binlogs
-                  value: '{{workflow.parameters.binlogs}}'
-                - name: timeout-seconds
-                  value: '{{workflow.parameters.timeout-seconds}}'
-                - name: request
-                  value: '{{steps.find-backup.outputs.parameters.request}}'
-            template: create-and-restore-deploy-cluster-slot
-            when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true && ({{steps.find-backup.outputs.parameters.goes-on}} == true)'
-        - - name: restore
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: backup
-                  value: '{{workflow.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{workflow.parameters.from-cluster}}'
-                - name: create
-                  value: '{{workflow.parameters.create}}'
-                - name: schemas
-                  value: '{{workflow.parameters.schemas}}'
-                - name: tables
-                  value: '{{workflow.parameters.tables}}'
-                - name: replace
-                  value: '{{workflow.parameters.replace}}'
-                - name: invisible-key
-                  value: '{{workflow.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{workflow.parameters.accept-missing}}'
-                - name: parallel
-                  value: '{{workflow.parameters.parallel}}'
-                - name: until
-                  value: '{{workflow.parameters.until}}'
-                - name: until-gtid
-                  value: '{{workflow.parameters.until-gtid}}'
-                - name: before-gtid
-                  value: '{{workflow.parameters.before-gtid}}'
-                - name: skip-gtid
-                  value: '{{workflow.parameters.skip-gtid}}'
-                - name: grow-to
-                  value: '{{workflow.parameters.servers}}'
-                - name: keep-events-disabled
-                  value: '{{workflow.parameters.keep-events-disabled}}'
-                - name: like
-                  value: '{{workflow.parameters.like}}'
-                - name: chosen
-                  value: '{{steps.find-backup.outputs.parameters.found}}'
-                - name: abandon
-                  value: '{{workflow.parameters.abandon}}'
-                - name: dry-run
-                  value: '{{workflow.parameters.dry-run}}'
-            template: create-and-restore-restore-slot
-            when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true'
+            when: '{{steps.create-and-restore.outputs.parameters.asks-approval}} == true'
     - name: restore
       retryStrategy:
         backoff:
@@ -1595,8 +1449,6 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: restore-wait-for-repairs-lock
         - - name: create-and-restore
             template: create-and-restore
             when: '{{workflow.parameters.create}} == true'
@@ -1672,6 +1524,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -1693,6 +1547,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1745,6 +1611,199 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
+    - name: create-and-restore-steps
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: find-backup
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: backup
+                  value: '{{workflow.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{workflow.parameters.from-cluster}}'
+                - name: schemas
+                  value: '{{workflow.parameters.schemas}}'
+                - name: tables
+                  value: '{{workflow.parameters.tables}}'
+                - name: invisible-key
+                  value: '{{workflow.parameters.invisible-key}}'
+                - name: version
+                  value: '{{workflow.parameters.version}}'
+                - name: until
+                  value: '{{workflow.parameters.until}}'
+                - name: until-gtid
+                  value: '{{workflow.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{workflow.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{workflow.parameters.skip-gtid}}'
+                - name: servers
+                  value: '{{workflow.parameters.servers}}'
+                - name: clone
+                  value: '{{workflow.parameters.clone}}'
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
+                - name: accept-missing
+                  value: '{{workflow.parameters.accept-missing}}'
+                - name: like
+                  value: '{{workflow.parameters.like}}'
+                - name: routers
+                  value: '{{workflow.parameters.routers}}'
+                - name: storage
+                  value: '{{workflow.parameters.storage}}'
+                - name: keep-events-disabled
+                  value: '{{workflow.parameters.keep-events-disabled}}'
+                - name: abandon
+                  value: '{{workflow.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: can-ask
+                  value: "true"
+            template: find-backup
+        - - name: clone-backup
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: backup
+                  value: '{{steps.find-backup.outputs.parameters.found}}'
+                - name: like
+                  value: '{{workflow.parameters.like}}'
+                - name: servers
+                  value: '{{workflow.parameters.servers}}'
+                - name: routers
+                  value: '{{workflow.parameters.routers}}'
+                - name: storage
+                  value: '{{workflow.parameters.storage}}'
+                - name: version
+                  value: '{{workflow.parameters.version}}'
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
+                - name: environment
+                  value: '{{workflow.parameters.environment}}'
+                - name: drills
+                  value: '{{workflow.parameters.drills}}'
+                - name: start-with
+                  value: '{{steps.find-backup.outputs.parameters.servers}}'
+                - name: request
+                  value: '{{steps.find-backup.outputs.parameters.request}}'
+            template: clone-backup
+            when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true && ({{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{steps.find-backup.outputs.parameters.kind}}'' == ''physical'')'
+        - - name: create-copy
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: backup
+                  value: '{{steps.find-backup.outputs.parameters.found}}'
+                - name: like
+                  value: '{{workflow.parameters.like}}'
+                - name: servers
+                  value: '{{workflow.parameters.servers}}'
+                - name: start-with
+                  value: '{{steps.find-backup.outputs.parameters.servers}}'
+                - name: routers
+                  value: '{{workflow.parameters.routers}}'
+                - name: storage
+                  value: '{{workflow.parameters.storage}}'
+                - name: version
+                  value: '{{steps.find-backup.outputs.parameters.version}}'
+                - name: mycnf
+                  value: '{{steps.find-backup.outputs.parameters.overrides}}'
+                - name: environment
+                  value: '{{workflow.parameters.environment}}'
+                - name: drills
+                  value: '{{workflow.parameters.drills}}'
+                - name: request
+                  value: '{{steps.find-backup.outputs.parameters.request}}'
+            template: create-copy
+            when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true && ({{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{workflow.parameters.like}}'' != '''')'
+        - - name: deploy-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: servers
+                  value: '{{steps.find-backup.outputs.parameters.servers}}'
+                - name: routers
+                  value: '{{steps.find-backup.outputs.parameters.routers}}'
+                - name: version
+                  value: '{{steps.find-backup.outputs.parameters.version}}'
+                - name: mycnf
+                  value: '{{steps.find-backup.outputs.parameters.mycnf}}'
+                - name: storage
+                  value: '{{steps.find-backup.outputs.parameters.storage}}'
+                - name: environment
+                  value: '{{workflow.parameters.environment}}'
+                - name: drills
+                  value: '{{workflow.parameters.drills}}'
+                - name: backups
+                  value: '{{workflow.parameters.backups}}'
+                - name: binlogs
+                  value: '{{workflow.parameters.binlogs}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+                - name: request
+                  value: '{{steps.find-backup.outputs.parameters.request}}'
+            template: deploy-cluster
+            when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true && ({{steps.find-backup.outputs.parameters.goes-on}} == true)'
+        - - name: restore
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: backup
+                  value: '{{workflow.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{workflow.parameters.from-cluster}}'
+                - name: create
+                  value: '{{workflow.parameters.create}}'
+                - name: schemas
+                  value: '{{workflow.parameters.schemas}}'
+                - name: tables
+                  value: '{{workflow.parameters.tables}}'
+                - name: replace
+                  value: '{{workflow.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{workflow.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{workflow.parameters.accept-missing}}'
+                - name: parallel
+                  value: '{{workflow.parameters.parallel}}'
+                - name: until
+                  value: '{{workflow.parameters.until}}'
+                - name: until-gtid
+                  value: '{{workflow.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{workflow.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{workflow.parameters.skip-gtid}}'
+                - name: grow-to
+                  value: '{{workflow.parameters.servers}}'
+                - name: keep-events-disabled
+                  value: '{{workflow.parameters.keep-events-disabled}}'
+                - name: like
+                  value: '{{workflow.parameters.like}}'
+                - name: chosen
+                  value: '{{steps.find-backup.outputs.parameters.found}}'
+                - name: abandon
+                  value: '{{workflow.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+            template: restore-backup
+            when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true'
     - name: create-and-restore-approved
       retryStrategy:
         backoff:
@@ -1832,7 +1891,7 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: can-ask
                   value: "true"
-            template: restore-gate-1-restore-slot
+            template: restore-gate-1-restore-run
         - - name: approval
             arguments:
               parameters:
@@ -1954,66 +2013,12 @@ spec:
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
             template: restore-gate-1
-    - name: create-and-restore-find-backup-lock
-      inputs:
-        parameters:
-          - name: cluster
-          - name: backup
-          - name: from-cluster
-          - name: schemas
-          - name: tables
-          - name: invisible-key
-          - name: version
-          - name: until
-          - name: until-gtid
-          - name: before-gtid
-          - name: skip-gtid
-          - name: servers
-          - name: clone
-          - name: mycnf
-          - name: accept-missing
-          - name: like
-          - name: routers
-          - name: storage
-          - name: keep-events-disabled
-          - name: abandon
-          - name: dry-run
-          - name: can-ask
+    - name: create-and-restore-create-and-restore-run
       outputs:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.asks-approval}}'
-          - name: found
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.found}}'
-          - name: goes-on
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.goes-on}}'
-          - name: kind
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.kind}}'
-          - name: mycnf
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.mycnf}}'
-          - name: overrides
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.overrides}}'
-          - name: request
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.request}}'
-          - name: routers
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.routers}}'
-          - name: servers
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.servers}}'
-          - name: storage
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.storage}}'
-          - name: version
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.version}}'
+              parameter: '{{steps.create-and-restore.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -2021,117 +2026,19 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: find-backup
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
-                - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: version
-                  value: '{{inputs.parameters.version}}'
-                - name: until
-                  value: '{{inputs.parameters.until}}'
-                - name: until-gtid
-                  value: '{{inputs.parameters.until-gtid}}'
-                - name: before-gtid
-                  value: '{{inputs.parameters.before-gtid}}'
-                - name: skip-gtid
-                  value: '{{inputs.parameters.skip-gtid}}'
-                - name: servers
-                  value: '{{inputs.parameters.servers}}'
-                - name: clone
-                  value: '{{inputs.parameters.clone}}'
-                - name: mycnf
-                  value: '{{inputs.parameters.mycnf}}'
-                - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
-                - name: like
-                  value: '{{inputs.parameters.like}}'
-                - name: routers
-                  value: '{{inputs.parameters.routers}}'
-                - name: storage
-                  value: '{{inputs.parameters.storage}}'
-                - name: keep-events-disabled
-                  value: '{{inputs.parameters.keep-events-disabled}}'
-                - name: abandon
-                  value: '{{inputs.parameters.abandon}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: find-backup
+        - - name: wait-for-repairs
+            template: create-and-restore-create-and-restore-run-wait-for-repairs-lock
+        - - name: create-and-restore
+            template: create-and-restore-create-and-restore-run-slot
       synchronization:
         mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: create-and-restore-find-backup-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: backup
-          - name: from-cluster
-          - name: schemas
-          - name: tables
-          - name: invisible-key
-          - name: version
-          - name: until
-          - name: until-gtid
-          - name: before-gtid
-          - name: skip-gtid
-          - name: servers
-          - name: clone
-          - name: mycnf
-          - name: accept-missing
-          - name: like
-          - name: routers
-          - name: storage
-          - name: keep-events-disabled
-          - name: abandon
-          - name: dry-run
-          - name: can-ask
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: create-and-restore-create-and-restore-run-lock
       outputs:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.asks-approval}}'
-          - name: found
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.found}}'
-          - name: goes-on
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.goes-on}}'
-          - name: kind
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.kind}}'
-          - name: mycnf
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.mycnf}}'
-          - name: overrides
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.overrides}}'
-          - name: request
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.request}}'
-          - name: routers
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.routers}}'
-          - name: servers
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.servers}}'
-          - name: storage
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.storage}}'
-          - name: version
-            valueFrom:
-              parameter: '{{steps.find-backup.outputs.parameters.version}}'
+              parameter: '{{steps.create-and-restore.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -2139,568 +2046,17 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: find-backup
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
-                - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: version
-                  value: '{{inputs.parameters.version}}'
-                - name: until
-                  value: '{{inputs.parameters.until}}'
-                - name: until-gtid
-                  value: '{{inputs.parameters.until-gtid}}'
-                - name: before-gtid
-                  value: '{{inputs.parameters.before-gtid}}'
-                - name: skip-gtid
-                  value: '{{inputs.parameters.skip-gtid}}'
-                - name: servers
-                  value: '{{inputs.parameters.servers}}'
-                - name: clone
-                  value: '{{inputs.parameters.clone}}'
-                - name: mycnf
-                  value: '{{inputs.parameters.mycnf}}'
-                - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
-                - name: like
-                  value: '{{inputs.parameters.like}}'
-                - name: routers
-                  value: '{{inputs.parameters.routers}}'
-                - name: storage
-                  value: '{{inputs.parameters.storage}}'
-                - name: keep-events-disabled
-                  value: '{{inputs.parameters.keep-events-disabled}}'
-                - name: abandon
-                  value: '{{inputs.parameters.abandon}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: create-and-restore-find-backup-lock
-      synchronization:
-        semaphores:
-          - configMapKeyRef:
-              name: tiphys-settings
-              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: create-and-restore-clone-backup-lock
-      inputs:
-        parameters:
-          - name: cluster
-          - name: backup
-          - name: like
-          - name: servers
-          - name: routers
-          - name: storage
-          - name: version
-          - name: mycnf
-          - name: environment
-          - name: drills
-          - name: start-with
-          - name: request
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: clone-backup
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: like
-                  value: '{{inputs.parameters.like}}'
-                - name: servers
-                  value: '{{inputs.parameters.servers}}'
-                - name: routers
-                  value: '{{inputs.parameters.routers}}'
-                - name: storage
-                  value: '{{inputs.parameters.storage}}'
-                - name: version
-                  value: '{{inputs.parameters.version}}'
-                - name: mycnf
-                  value: '{{inputs.parameters.mycnf}}'
-                - name: environment
-                  value: '{{inputs.parameters.environment}}'
-                - name: drills
-                  value: '{{inputs.parameters.drills}}'
-                - name: start-with
-                  value: '{{inputs.parameters.start-with}}'
-                - name: request
-                  value: '{{inputs.parameters.request}}'
-            template: clone-backup
+        - - name: create-and-restore
+            template: create-and-restore-steps
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: create-and-restore-clone-backup-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: backup
-          - name: like
-          - name: servers
-          - name: routers
-          - name: storage
-          - name: version
-          - name: mycnf
-          - name: environment
-          - name: drills
-          - name: start-with
-          - name: request
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: clone-backup
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: like
-                  value: '{{inputs.parameters.like}}'
-                - name: servers
-                  value: '{{inputs.parameters.servers}}'
-                - name: routers
-                  value: '{{inputs.parameters.routers}}'
-                - name: storage
-                  value: '{{inputs.parameters.storage}}'
-                - name: version
-                  value: '{{inputs.parameters.version}}'
-                - name: mycnf
-                  value: '{{inputs.parameters.mycnf}}'
-                - name: environment
-                  value: '{{inputs.parameters.environment}}'
-                - name: drills
-                  value: '{{inputs.parameters.drills}}'
-                - name: start-with
-                  value: '{{inputs.parameters.start-with}}'
-                - name: request
-                  value: '{{inputs.parameters.request}}'
-            template: create-and-restore-clone-backup-lock
-      synchronization:
-        semaphores:
-          - configMapKeyRef:
-              name: tiphys-settings
-              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: create-and-restore-create-copy-lock
-      inputs:
-        parameters:
-          - name: cluster
-          - name: backup
-          - name: like
-          - name: servers
-          - name: start-with
-          - name: routers
-          - name: storage
-          - name: version
-          - name: mycnf
-          - name: environment
-          - name: drills
-          - name: request
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: create-copy
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: like
-                  value: '{{inputs.parameters.like}}'
-                - name: servers
-                  value: '{{inputs.parameters.servers}}'
-                - name: start-with
-                  value: '{{inputs.parameters.start-with}}'
-                - name: routers
-                  value: '{{inputs.parameters.routers}}'
-                - name: storage
-                  value: '{{inputs.parameters.storage}}'
-                - name: version
-                  value: '{{inputs.parameters.version}}'
-                - name: mycnf
-                  value: '{{inputs.parameters.mycnf}}'
-                - name: environment
-                  value: '{{inputs.parameters.environment}}'
-                - name: drills
-                  value: '{{inputs.parameters.drills}}'
-                - name: request
-                  value: '{{inputs.parameters.request}}'
-            template: create-copy
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: create-and-restore-create-copy-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: backup
-          - name: like
-          - name: servers
-          - name: start-with
-          - name: routers
-          - name: storage
-          - name: version
-          - name: mycnf
-          - name: environment
-          - name: drills
-          - name: request
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: create-copy
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: like
-                  value: '{{inputs.parameters.like}}'
-                - name: servers
-                  value: '{{inputs.parameters.servers}}'
-                - name: start-with
-                  value: '{{inputs.parameters.start-with}}'
-                - name: routers
-                  value: '{{inputs.parameters.routers}}'
-                - name: storage
-                  value: '{{inputs.parameters.storage}}'
-                - name: version
-                  value: '{{inputs.parameters.version}}'
-                - name: mycnf
-                  value: '{{inputs.parameters.mycnf}}'
-                - name: environment
-                  value: '{{inputs.parameters.environment}}'
-                - name: drills
-                  value: '{{inputs.parameters.drills}}'
-                - name: request
-                  value: '{{inputs.parameters.request}}'
-            template: create-and-restore-create-copy-lock
-      synchronization:
-        semaphores:
-          - configMapKeyRef:
-              name: tiphys-settings
-              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: create-and-restore-deploy-cluster-lock
-      inputs:
-        parameters:
-          - name: cluster
-          - name: servers
-          - name: routers
-          - name: version
-          - name: mycnf
-          - name: storage
-          - name: environment
-          - name: drills
-          - name: backups
-          - name: binlogs
-          - name: timeout-seconds
-          - name: request
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: deploy-cluster
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: servers
-                  value: '{{inputs.parameters.servers}}'
-                - name: routers
-                  value: '{{inputs.parameters.routers}}'
-                - name: version
-                  value: '{{inputs.parameters.version}}'
-                - name: mycnf
-                  value: '{{inputs.parameters.mycnf}}'
-                - name: storage
-                  value: '{{inputs.parameters.storage}}'
-                - name: environment
-                  value: '{{inputs.parameters.environment}}'
-                - name: drills
-                  value: '{{inputs.parameters.drills}}'
-                - name: backups
-                  value: '{{inputs.parameters.backups}}'
-                - name: binlogs
-                  value: '{{inputs.parameters.binlogs}}'
-                - name: timeout-seconds
-                  value: '{{inputs.parameters.timeout-seconds}}'
-                - name: request
-                  value: '{{inputs.parameters.request}}'
-            template: deploy-cluster
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: create-and-restore-deploy-cluster-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: servers
-          - name: routers
-          - name: version
-          - name: mycnf
-          - name: storage
-          - name: environment
-          - name: drills
-          - name: backups
-          - name: binlogs
-          - name: timeout-seconds
-          - name: request
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: deploy-cluster
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: servers
-                  value: '{{inputs.parameters.servers}}'
-                - name: routers
-                  value: '{{inputs.parameters.routers}}'
-                - name: version
-                  value: '{{inputs.parameters.version}}'
-                - name: mycnf
-                  value: '{{inputs.parameters.mycnf}}'
-                - name: storage
-                  value: '{{inputs.parameters.storage}}'
-                - name: environment
-                  value: '{{inputs.parameters.environment}}'
-                - name: drills
-                  value: '{{inputs.parameters.drills}}'
-                - name: backups
-                  value: '{{inputs.parameters.backups}}'
-                - name: binlogs
-                  value: '{{inputs.parameters.binlogs}}'
-                - name: timeout-seconds
-                  value: '{{inputs.parameters.timeout-seconds}}'
-                - name: request
-                  value: '{{inputs.parameters.request}}'
-            template: create-and-restore-deploy-cluster-lock
-      synchronization:
-        semaphores:
-          - configMapKeyRef:
-              name: tiphys-settings
-              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: create-and-restore-restore-lock
-      inputs:
-        parameters:
-          - name: cluster
-          - name: backup
-          - name: from-cluster
-          - name: create
-          - name: schemas
-          - name: tables
-          - name: replace
-          - name: invisible-key
-          - name: accept-missing
-          - name: parallel
-          - name: until
-          - name: until-gtid
-          - name: before-gtid
-          - name: skip-gtid
-          - name: grow-to
-          - name: keep-events-disabled
-          - name: like
-          - name: chosen
-          - name: abandon
-          - name: dry-run
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: restore
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
-                - name: create
-                  value: '{{inputs.parameters.create}}'
-                - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
-                - name: until
-                  value: '{{inputs.parameters.until}}'
-                - name: until-gtid
-                  value: '{{inputs.parameters.until-gtid}}'
-                - name: before-gtid
-                  value: '{{inputs.parameters.before-gtid}}'
-                - name: skip-gtid
-                  value: '{{inputs.parameters.skip-gtid}}'
-                - name: grow-to
-                  value: '{{inputs.parameters.grow-to}}'
-                - name: keep-events-disabled
-                  value: '{{inputs.parameters.keep-events-disabled}}'
-                - name: like
-                  value: '{{inputs.parameters.like}}'
-                - name: chosen
-                  value: '{{inputs.parameters.chosen}}'
-                - name: abandon
-                  value: '{{inputs.parameters.abandon}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-            template: restore-backup
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: create-and-restore-restore-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: backup
-          - name: from-cluster
-          - name: create
-          - name: schemas
-          - name: tables
-          - name: replace
-          - name: invisible-key
-          - name: accept-missing
-          - name: parallel
-          - name: until
-          - name: until-gtid
-          - name: before-gtid
-          - name: skip-gtid
-          - name: grow-to
-          - name: keep-events-disabled
-          - name: like
-          - name: chosen
-          - name: abandon
-          - name: dry-run
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: restore
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
-                - name: create
-                  value: '{{inputs.parameters.create}}'
-                - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
-                - name: until
-                  value: '{{inputs.parameters.until}}'
-                - name: until-gtid
-                  value: '{{inputs.parameters.until-gtid}}'
-                - name: before-gtid
-                  value: '{{inputs.parameters.before-gtid}}'
-                - name: skip-gtid
-                  value: '{{inputs.parameters.skip-gtid}}'
-                - name: grow-to
-                  value: '{{inputs.parameters.grow-to}}'
-                - name: keep-events-disabled
-                  value: '{{inputs.parameters.keep-events-disabled}}'
-                - name: like
-                  value: '{{inputs.parameters.like}}'
-                - name: chosen
-                  value: '{{inputs.parameters.chosen}}'
-                - name: abandon
-                  value: '{{inputs.parameters.abandon}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-            template: create-and-restore-restore-lock
-      synchronization:
-        semaphores:
-          - configMapKeyRef:
-              name: tiphys-settings
-              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: restore-gate-1-restore-lock
-      inputs:
-        parameters:
-          - name: cluster
-          - name: backup
-          - name: from-cluster
-          - name: create
-          - name: schemas
-          - name: tables
-          - name: replace
-          - name: invisible-key
-          - name: accept-missing
-          - name: parallel
-          - name: until
-          - name: until-gtid
-          - name: before-gtid
-          - name: skip-gtid
-          - name: grow-to
-          - name: keep-events-disabled
-          - name: like
-          - name: chosen
-          - name: abandon
-          - name: dry-run
-          - name: can-ask
+    - name: create-and-restore-create-and-restore-run-slot
       outputs:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.restore.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.create-and-restore.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -2708,137 +2064,8 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: restore
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
-                - name: create
-                  value: '{{inputs.parameters.create}}'
-                - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
-                - name: until
-                  value: '{{inputs.parameters.until}}'
-                - name: until-gtid
-                  value: '{{inputs.parameters.until-gtid}}'
-                - name: before-gtid
-                  value: '{{inputs.parameters.before-gtid}}'
-                - name: skip-gtid
-                  value: '{{inputs.parameters.skip-gtid}}'
-                - name: grow-to
-                  value: '{{inputs.parameters.grow-to}}'
-                - name: keep-events-disabled
-                  value: '{{inputs.parameters.keep-events-disabled}}'
-                - name: like
-                  value: '{{inputs.parameters.like}}'
-                - name: chosen
-                  value: '{{inputs.parameters.chosen}}'
-                - name: abandon
-                  value: '{{inputs.parameters.abandon}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: restore-backup
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: restore-gate-1-restore-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: backup
-          - name: from-cluster
-          - name: create
-          - name: schemas
-          - name: tables
-          - name: replace
-          - name: invisible-key
-          - name: accept-missing
-          - name: parallel
-          - name: until
-          - name: until-gtid
-          - name: before-gtid
-          - name: skip-gtid
-          - name: grow-to
-          - name: keep-events-disabled
-          - name: like
-          - name: chosen
-          - name: abandon
-          - name: dry-run
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.restore.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: restore
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
-                - name: create
-                  value: '{{inputs.parameters.create}}'
-                - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
-                - name: until
-                  value: '{{inputs.parameters.until}}'
-                - name: until-gtid
-                  value: '{{inputs.parameters.until-gtid}}'
-                - name: before-gtid
-                  value: '{{inputs.parameters.before-gtid}}'
-                - name: skip-gtid
-                  value: '{{inputs.parameters.skip-gtid}}'
-                - name: grow-to
-                  value: '{{inputs.parameters.grow-to}}'
-                - name: keep-events-disabled
-                  value: '{{inputs.parameters.keep-events-disabled}}'
-                - name: like
-                  value: '{{inputs.parameters.like}}'
-                - name: chosen
-                  value: '{{inputs.parameters.chosen}}'
-                - name: abandon
-                  value: '{{inputs.parameters.abandon}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: restore-gate-1-restore-lock
+        - - name: create-and-restore
+            template: create-and-restore-create-and-restore-run-lock
       synchronization:
         semaphores:
           - configMapKeyRef:
@@ -2847,7 +2074,279 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
-    - name: restore-wait-for-repairs-lock
+    - name: create-and-restore-create-and-restore-run-wait-for-repairs-lock
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: restore-gate-1-restore-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: from-cluster
+          - name: create
+          - name: schemas
+          - name: tables
+          - name: replace
+          - name: invisible-key
+          - name: accept-missing
+          - name: parallel
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: grow-to
+          - name: keep-events-disabled
+          - name: like
+          - name: chosen
+          - name: abandon
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.restore.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: restore-gate-1-restore-run-wait-for-repairs-lock
+        - - name: restore
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: keep-events-disabled
+                  value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
+                - name: abandon
+                  value: '{{inputs.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: restore-gate-1-restore-run-slot
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: restore-gate-1-restore-run-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: from-cluster
+          - name: create
+          - name: schemas
+          - name: tables
+          - name: replace
+          - name: invisible-key
+          - name: accept-missing
+          - name: parallel
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: grow-to
+          - name: keep-events-disabled
+          - name: like
+          - name: chosen
+          - name: abandon
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.restore.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: restore
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: keep-events-disabled
+                  value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
+                - name: abandon
+                  value: '{{inputs.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: restore-backup
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: restore-gate-1-restore-run-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: from-cluster
+          - name: create
+          - name: schemas
+          - name: tables
+          - name: replace
+          - name: invisible-key
+          - name: accept-missing
+          - name: parallel
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: grow-to
+          - name: keep-events-disabled
+          - name: like
+          - name: chosen
+          - name: abandon
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.restore.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: restore
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: keep-events-disabled
+                  value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
+                - name: abandon
+                  value: '{{inputs.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: restore-gate-1-restore-run-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: restore-gate-1-restore-run-wait-for-repairs-lock
       retryStrategy:
         backoff:
           duration: "1s"

@@ -88,9 +88,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-runbooks
-  synchronization:
-    mutexes:
-      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -133,6 +130,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -210,6 +209,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -293,7 +297,7 @@ spec:
               error: true
               failed: true
             template: drill-undo
-            when: '{{workflow.status}} != Succeeded'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && {{workflow.status}} != Succeeded'
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -327,6 +331,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -348,6 +354,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -408,8 +426,6 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: scale-cluster-gate-wait-for-repairs-lock
         - - name: scale-cluster
             arguments:
               parameters:
@@ -429,7 +445,7 @@ spec:
                   value: '{{workflow.parameters.timeout-seconds}}'
                 - name: can-ask
                   value: "true"
-            template: scale-cluster-gate-scale-cluster-slot
+            template: scale-cluster-gate-scale-cluster-run
         - - name: approval
             template: scale-cluster-gate-approved
             when: '{{steps.scale-cluster.outputs.parameters.asks-approval}} == true'
@@ -445,7 +461,55 @@ spec:
             template: approval
         - - name: approved
             template: scale-cluster-gate
-    - name: scale-cluster-gate-scale-cluster-lock
+    - name: scale-cluster-gate-scale-cluster-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: servers
+          - name: routers
+          - name: delete-claims
+          - name: allow-outage
+          - name: dry-run
+          - name: timeout-seconds
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.scale-cluster.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: scale-cluster-gate-scale-cluster-run-wait-for-repairs-lock
+        - - name: scale-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: delete-claims
+                  value: '{{inputs.parameters.delete-claims}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: scale-cluster-gate-scale-cluster-run-slot
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: scale-cluster-gate-scale-cluster-run-lock
       inputs:
         parameters:
           - name: cluster
@@ -491,7 +555,7 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: scale-cluster-gate-scale-cluster-slot
+    - name: scale-cluster-gate-scale-cluster-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -533,7 +597,7 @@ spec:
                   value: '{{inputs.parameters.timeout-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: scale-cluster-gate-scale-cluster-lock
+            template: scale-cluster-gate-scale-cluster-run-lock
       synchronization:
         semaphores:
           - configMapKeyRef:
@@ -542,7 +606,7 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
-    - name: scale-cluster-gate-wait-for-repairs-lock
+    - name: scale-cluster-gate-scale-cluster-run-wait-for-repairs-lock
       retryStrategy:
         backoff:
           duration: "1s"

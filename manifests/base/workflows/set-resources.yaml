@@ -97,9 +97,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-resources
-  synchronization:
-    mutexes:
-      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -144,6 +141,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -217,6 +216,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -297,6 +301,7 @@ spec:
                 - name: keep-ledger
                   value: "false"
             template: drill-undo
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true'
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -330,6 +335,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -351,6 +358,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -411,8 +430,6 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: set-resources-gate-wait-for-repairs-lock
         - - name: set-resources
             arguments:
               parameters:
@@ -436,7 +453,7 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: can-ask
                   value: "true"
-            template: set-resources-gate-set-resources-slot
+            template: set-resources-gate-set-resources-run
         - - name: approval
             template: set-resources-gate-approved
             when: '{{steps.set-resources.outputs.parameters.asks-approval}} == true'
@@ -452,7 +469,61 @@ spec:
             template: approval
         - - name: approved
             template: set-resources-gate
-    - name: set-resources-gate-set-resources-lock
+    - name: set-resources-gate-set-resources-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: cpu
+          - name: memory
+          - name: buffer-pool
+          - name: pending-timeout-seconds
+          - name: member-timeout-seconds
+          - name: measure
+          - name: allow-outage
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.set-resources.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: set-resources-gate-set-resources-run-wait-for-repairs-lock
+        - - name: set-resources
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: cpu
+                  value: '{{inputs.parameters.cpu}}'
+                - name: memory
+                  value: '{{inputs.parameters.memory}}'
+                - name: buffer-pool
+                  value: '{{inputs.parameters.buffer-pool}}'
+                - name: pending-timeout-seconds
+                  value: '{{inputs.parameters.pending-timeout-seconds}}'
+                - name: member-timeout-seconds
+                  value: '{{inputs.parameters.member-timeout-seconds}}'
+                - name: measure
+                  value: '{{inputs.parameters.measure}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: set-resources-gate-set-resources-run-slot
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: set-resources-gate-set-resources-run-lock
       inputs:
         parameters:
           - name: cluster
@@ -504,7 +575,7 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: set-resources-gate-set-resources-slot
+    - name: set-resources-gate-set-resources-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -552,7 +623,7 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: set-resources-gate-set-resources-lock
+            template: set-resources-gate-set-resources-run-lock
       synchronization:
         semaphores:
           - configMapKeyRef:
@@ -561,7 +632,7 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
-    - name: set-resources-gate-wait-for-repairs-lock
+    - name: set-resources-gate-set-resources-run-wait-for-repairs-lock
       retryStrategy:
         backoff:
           duration: "1s"

@@ -130,6 +130,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -199,6 +201,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -284,6 +291,7 @@ spec:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
             template: topology-undo
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true'
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -298,36 +306,11 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: set-topology
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: mode
-                  value: '{{workflow.parameters.mode}}'
-                - name: primary
-                  value: '{{workflow.parameters.primary}}'
-                - name: lifetime
-                  value: '{{workflow.parameters.lifetime}}'
-                - name: accept
-                  value: '{{workflow.parameters.accept}}'
-                - name: timeout-seconds
-                  value: '{{workflow.parameters.timeout-seconds}}'
-                - name: dry-run
-                  value: '{{workflow.parameters.dry-run}}'
-                - name: can-ask
-                  value: "true"
-            template: topology-set-topology-lock
+        - - name: topology
+            template: topology-steps
         - - name: approval
             template: topology-approved
-            when: '{{steps.set-topology.outputs.parameters.asks-approval}} == true'
-        - - name: lifetime
-            arguments:
-              parameters:
-                - name: lifetime
-                  value: '{{steps.set-topology.outputs.parameters.wait}}'
-            template: lifetime
-            when: '{{steps.set-topology.outputs.parameters.asks-approval}} != true && ({{steps.set-topology.outputs.parameters.goes-back}} == true)'
+            when: '{{steps.topology.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -355,6 +338,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -376,6 +361,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -428,6 +425,46 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
+    - name: topology-steps
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.set-topology.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: set-topology
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: mode
+                  value: '{{workflow.parameters.mode}}'
+                - name: primary
+                  value: '{{workflow.parameters.primary}}'
+                - name: lifetime
+                  value: '{{workflow.parameters.lifetime}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: can-ask
+                  value: "true"
+            template: topology-steps-set-topology-lock
+        - - name: lifetime
+            arguments:
+              parameters:
+                - name: lifetime
+                  value: '{{steps.set-topology.outputs.parameters.wait}}'
+            template: lifetime
+            when: '{{steps.set-topology.outputs.parameters.asks-approval}} != true && ({{steps.set-topology.outputs.parameters.goes-back}} == true)'
     - name: topology-approved
       retryStrategy:
         backoff:
@@ -440,7 +477,7 @@ spec:
             template: approval
         - - name: approved
             template: topology
-    - name: topology-set-topology-lock
+    - name: topology-steps-set-topology-lock
       inputs:
         parameters:
           - name: cluster

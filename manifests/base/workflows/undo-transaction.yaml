@@ -97,9 +97,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-runbooks
-  synchronization:
-    mutexes:
-      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -359,6 +356,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/needs-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -526,6 +528,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -723,6 +727,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -744,6 +750,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -809,7 +827,7 @@ spec:
               error: true
               failed: true
             template: drill-undo
-            when: '{{workflow.status}} != Succeeded'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', '''']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -845,7 +863,7 @@ spec:
                   value: '{{workflow.parameters.level}}'
                 - name: tables
                   value: '{{workflow.parameters.tables}}'
-            template: undo-preflight
+            template: undo-undo-preflight-run
         - - name: approval
             template: approval
             when: '{{steps.undo-preflight.outputs.parameters.needs-approval}} == true'
@@ -868,8 +886,101 @@ spec:
                   value: '{{workflow.parameters.level}}'
                 - name: tables
                   value: '{{workflow.parameters.tables}}'
-            template: undo-transaction
+            template: undo-undo-transaction-run
             when: '{{steps.undo-preflight.outputs.parameters.go}} == true'
+    - name: undo-undo-preflight-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: gtid
+          - name: on-conflict
+          - name: rows-per-second
+          - name: batch-rows
+          - name: history
+          - name: dry-run
+          - name: level
+          - name: tables
+      outputs:
+        parameters:
+          - name: go
+            valueFrom:
+              parameter: '{{steps.undo-preflight.outputs.parameters.go}}'
+          - name: needs-approval
+            valueFrom:
+              parameter: '{{steps.undo-preflight.outputs.parameters.needs-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: undo-preflight
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: gtid
+                  value: '{{inputs.parameters.gtid}}'
+                - name: on-conflict
+                  value: '{{inputs.parameters.on-conflict}}'
+                - name: rows-per-second
+                  value: '{{inputs.parameters.rows-per-second}}'
+                - name: batch-rows
+                  value: '{{inputs.parameters.batch-rows}}'
+                - name: history
+                  value: '{{inputs.parameters.history}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: level
+                  value: '{{inputs.parameters.level}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+            template: undo-preflight
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: undo-undo-transaction-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: gtid
+          - name: on-conflict
+          - name: rows-per-second
+          - name: batch-rows
+          - name: history
+          - name: level
+          - name: tables
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: undo-transaction
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: gtid
+                  value: '{{inputs.parameters.gtid}}'
+                - name: on-conflict
+                  value: '{{inputs.parameters.on-conflict}}'
+                - name: rows-per-second
+                  value: '{{inputs.parameters.rows-per-second}}'
+                - name: batch-rows
+                  value: '{{inputs.parameters.batch-rows}}'
+                - name: history
+                  value: '{{inputs.parameters.history}}'
+                - name: level
+                  value: '{{inputs.parameters.level}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+            template: undo-transaction
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

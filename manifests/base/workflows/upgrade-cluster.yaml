@@ -170,9 +170,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-upgrades
-  synchronization:
-    mutexes:
-      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -313,6 +310,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -372,6 +371,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -538,6 +542,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -606,6 +612,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -753,6 +764,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -843,6 +856,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -923,6 +941,7 @@ spec:
                 - name: keep-ledger
                   value: "false"
             template: drill-undo
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true'
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -937,81 +956,11 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: upgrade-wait-for-repairs-lock
-        - - name: check-upgrade
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: version
-                  value: '{{workflow.parameters.version}}'
-                - name: backup-max-age
-                  value: '{{workflow.parameters.backup-max-age}}'
-                - name: make-backup
-                  value: '{{workflow.parameters.make-backup}}'
-                - name: accept
-                  value: '{{workflow.parameters.accept}}'
-                - name: measure
-                  value: '{{workflow.parameters.measure}}'
-                - name: allow-outage
-                  value: '{{workflow.parameters.allow-outage}}'
-                - name: dry-run
-                  value: '{{workflow.parameters.dry-run}}'
-                - name: sync-paused
-                  value: '{{workflow.parameters.sync-paused}}'
-                - name: can-ask
-                  value: "true"
-            template: upgrade-check-upgrade-slot
+        - - name: upgrade
+            template: upgrade-upgrade-run
         - - name: approval
             template: upgrade-approved
-            when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} == true'
-        - - name: backup
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: include
-                  value: ''
-                - name: exclude
-                  value: ''
-                - name: parallel
-                  value: "4"
-                - name: method
-                  value: tiphys
-                - name: server
-                  value: ''
-                - name: rate-limit
-                  value: "0"
-                - name: lock-timeout
-                  value: "30"
-                - name: memory
-                  value: "256"
-                - name: allow-diverged
-                  value: "false"
-            template: upgrade-backup-slot
-            when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} != true && ({{steps.check-upgrade.outputs.parameters.goes-on}} == true && {{steps.check-upgrade.outputs.parameters.needs-backup}} == true)'
-        - - name: upgrade-cluster
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: version
-                  value: '{{workflow.parameters.version}}'
-                - name: backup-max-age
-                  value: '{{workflow.parameters.backup-max-age}}'
-                - name: accept
-                  value: '{{workflow.parameters.accept}}'
-                - name: measure
-                  value: '{{workflow.parameters.measure}}'
-                - name: member-timeout-seconds
-                  value: '{{workflow.parameters.member-timeout-seconds}}'
-                - name: allow-outage
-                  value: '{{workflow.parameters.allow-outage}}'
-                - name: sync-paused
-                  value: '{{workflow.parameters.sync-paused}}'
-            template: upgrade-upgrade-cluster-slot
-            when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} != true && ({{steps.check-upgrade.outputs.parameters.goes-on}} == true)'
+            when: '{{steps.upgrade.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -1039,6 +988,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -1060,6 +1011,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1112,6 +1075,89 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
+    - name: upgrade-steps
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.check-upgrade.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: check-upgrade
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: version
+                  value: '{{workflow.parameters.version}}'
+                - name: backup-max-age
+                  value: '{{workflow.parameters.backup-max-age}}'
+                - name: make-backup
+                  value: '{{workflow.parameters.make-backup}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: measure
+                  value: '{{workflow.parameters.measure}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: sync-paused
+                  value: '{{workflow.parameters.sync-paused}}'
+                - name: can-ask
+                  value: "true"
+            template: check-upgrade
+        - - name: backup
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: include
+                  value: ''
+                - name: exclude
+                  value: ''
+                - name: parallel
+                  value: "4"
+                - name: method
+                  value: tiphys
+                - name: server
+                  value: ''
+                - name: rate-limit
+                  value: "0"
+                - name: lock-timeout
+                  value: "30"
+                - name: memory
+                  value: "256"
+                - name: allow-diverged
+                  value: "false"
+            template: backup
+            when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} != true && ({{steps.check-upgrade.outputs.parameters.goes-on}} == true && {{steps.check-upgrade.outputs.parameters.needs-backup}} == true)'
+        - - name: upgrade-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: version
+                  value: '{{workflow.parameters.version}}'
+                - name: backup-max-age
+                  value: '{{workflow.parameters.backup-max-age}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: measure
+                  value: '{{workflow.parameters.measure}}'
+                - name: member-timeout-seconds
+                  value: '{{workflow.parameters.member-timeout-seconds}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
+                - name: sync-paused
+                  value: '{{workflow.parameters.sync-paused}}'
+            template: upgrade-cluster
+            when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} != true && ({{steps.check-upgrade.outputs.parameters.goes-on}} == true)'
     - name: upgrade-approved
       retryStrategy:
         backoff:
@@ -1124,30 +1170,12 @@ spec:
             template: approval
         - - name: approved
             template: upgrade
-    - name: upgrade-check-upgrade-lock
-      inputs:
-        parameters:
-          - name: cluster
-          - name: version
-          - name: backup-max-age
-          - name: make-backup
-          - name: accept
-          - name: measure
-          - name: allow-outage
-          - name: dry-run
-          - name: sync-paused
-          - name: can-ask
+    - name: upgrade-upgrade-run
       outputs:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.check-upgrade.outputs.parameters.asks-approval}}'
-          - name: goes-on
-            valueFrom:
-              parameter: '{{steps.check-upgrade.outputs.parameters.goes-on}}'
-          - name: needs-backup
-            valueFrom:
-              parameter: '{{steps.check-upgrade.outputs.parameters.needs-backup}}'
+              parameter: '{{steps.upgrade.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1155,57 +1183,19 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: check-upgrade
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: version
-                  value: '{{inputs.parameters.version}}'
-                - name: backup-max-age
-                  value: '{{inputs.parameters.backup-max-age}}'
-                - name: make-backup
-                  value: '{{inputs.parameters.make-backup}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: measure
-                  value: '{{inputs.parameters.measure}}'
-                - name: allow-outage
-                  value: '{{inputs.parameters.allow-outage}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: sync-paused
-                  value: '{{inputs.parameters.sync-paused}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: check-upgrade
+        - - name: wait-for-repairs
+            template: upgrade-upgrade-run-wait-for-repairs-lock
+        - - name: upgrade
+            template: upgrade-upgrade-run-slot
       synchronization:
         mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: upgrade-check-upgrade-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: version
-          - name: backup-max-age
-          - name: make-backup
-          - name: accept
-          - name: measure
-          - name: allow-outage
-          - name: dry-run
-          - name: sync-paused
-          - name: can-ask
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: upgrade-upgrade-run-lock
       outputs:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.check-upgrade.outputs.parameters.asks-approval}}'
-          - name: goes-on
-            valueFrom:
-              parameter: '{{steps.check-upgrade.outputs.parameters.goes-on}}'
-          - name: needs-backup
-            valueFrom:
-              parameter: '{{steps.check-upgrade.outputs.parameters.needs-backup}}'
+              parameter: '{{steps.upgrade.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1213,95 +1203,17 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: check-upgrade
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: version
-                  value: '{{inputs.parameters.version}}'
-                - name: backup-max-age
-                  value: '{{inputs.parameters.backup-max-age}}'
-                - name: make-backup
-                  value: '{{inputs.parameters.make-backup}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: measure
-                  value: '{{inputs.parameters.measure}}'
-                - name: allow-outage
-                  value: '{{inputs.parameters.allow-outage}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: sync-paused
-                  value: '{{inputs.parameters.sync-paused}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: upgrade-check-upgrade-lock
-      synchronization:
-        semaphores:
-          - configMapKeyRef:
-              name: tiphys-settings
-              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: upgrade-backup-lock
-      inputs:
-        parameters:
-          - name: cluster
-          - name: include
-          - name: exclude
-          - name: parallel
-          - name: method
-          - name: server
-          - name: rate-limit
-          - name: lock-timeout
-          - name: memory
-          - name: allow-diverged
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: backup
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: include
-                  value: '{{inputs.parameters.include}}'
-                - name: exclude
-                  value: '{{inputs.parameters.exclude}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
-                - name: method
-                  value: '{{inputs.parameters.method}}'
-                - name: server
-                  value: '{{inputs.parameters.server}}'
-                - name: rate-limit
-                  value: '{{inputs.parameters.rate-limit}}'
-                - name: lock-timeout
-                  value: '{{inputs.parameters.lock-timeout}}'
-                - name: memory
-                  value: '{{inputs.parameters.memory}}'
-                - name: allow-diverged
-                  value: '{{inputs.parameters.allow-diverged}}'
-            template: backup
+        - - name: upgrade
+            template: upgrade-steps
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: upgrade-backup-slot
-      inputs:
+    - name: upgrade-upgrade-run-slot
+      outputs:
         parameters:
-          - name: cluster
-          - name: include
-          - name: exclude
-          - name: parallel
-          - name: method
-          - name: server
-          - name: rate-limit
-          - name: lock-timeout
-          - name: memory
-          - name: allow-diverged
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.upgrade.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1309,114 +1221,8 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: backup
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: include
-                  value: '{{inputs.parameters.include}}'
-                - name: exclude
-                  value: '{{inputs.parameters.exclude}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
-                - name: method
-                  value: '{{inputs.parameters.method}}'
-                - name: server
-                  value: '{{inputs.parameters.server}}'
-                - name: rate-limit
-                  value: '{{inputs.parameters.rate-limit}}'
-                - name: lock-timeout
-                  value: '{{inputs.parameters.lock-timeout}}'
-                - name: memory
-                  value: '{{inputs.parameters.memory}}'
-                - name: allow-diverged
-                  value: '{{inputs.parameters.allow-diverged}}'
-            template: upgrade-backup-lock
-      synchronization:
-        semaphores:
-          - configMapKeyRef:
-              name: tiphys-settings
-              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: upgrade-upgrade-cluster-lock
-      inputs:
-        parameters:
-          - name: cluster
-          - name: version
-          - name: backup-max-age
-          - name: accept
-          - name: measure
-          - name: member-timeout-seconds
-          - name: allow-outage
-          - name: sync-paused
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: upgrade-cluster
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: version
-                  value: '{{inputs.parameters.version}}'
-                - name: backup-max-age
-                  value: '{{inputs.parameters.backup-max-age}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: measure
-                  value: '{{inputs.parameters.measure}}'
-                - name: member-timeout-seconds
-                  value: '{{inputs.parameters.member-timeout-seconds}}'
-                - name: allow-outage
-                  value: '{{inputs.parameters.allow-outage}}'
-                - name: sync-paused
-                  value: '{{inputs.parameters.sync-paused}}'
-            template: upgrade-cluster
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: upgrade-upgrade-cluster-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: version
-          - name: backup-max-age
-          - name: accept
-          - name: measure
-          - name: member-timeout-seconds
-          - name: allow-outage
-          - name: sync-paused
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: upgrade-cluster
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: version
-                  value: '{{inputs.parameters.version}}'
-                - name: backup-max-age
-                  value: '{{inputs.parameters.backup-max-age}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: measure
-                  value: '{{inputs.parameters.measure}}'
-                - name: member-timeout-seconds
-                  value: '{{inputs.parameters.member-timeout-seconds}}'
-                - name: allow-outage
-                  value: '{{inputs.parameters.allow-outage}}'
-                - name: sync-paused
-                  value: '{{inputs.parameters.sync-paused}}'
-            template: upgrade-upgrade-cluster-lock
+        - - name: upgrade
+            template: upgrade-upgrade-run-lock
       synchronization:
         semaphores:
           - configMapKeyRef:
@@ -1425,7 +1231,7 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
-    - name: upgrade-wait-for-repairs-lock
+    - name: upgrade-upgrade-run-wait-for-repairs-lock
       retryStrategy:
         backoff:
           duration: "1s"

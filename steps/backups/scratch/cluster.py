@@ -57,9 +57,10 @@ from steps.cluster.spec.scratch_tls import add_certificates
 from steps.cluster.spec.source import SourceSpec
 from steps.cluster.waiting import wait_until
 from steps.core import polling
-from steps.core.declare import artifact, input_file, option, outputs_folder, step, target_options
+from steps.core.declare import artifact, input_file, option, step, target_options
 from steps.core.errors import Refused, Temporary
 from steps.core.log import log
+from steps.core.outputs import outputs_folder
 from steps.core.parameters import OBJECT_NAME
 
 NAME = "verify-backup"

@@ -106,5 +106,5 @@ def run_restore_step(order: VerificationRequest, namespace: str) -> int:
         options.append("--invisible-key=true")
     restore = find_step("restore")
     with restore.make_context("restore", options) as context:
-        restored = restore.function(**context.params)
+        restored = restore.call(**context.params)
     return int(restored.rows)

@@ -11,6 +11,7 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.core.errors import BadParameters
+from steps.core.outputs import INTERNAL_PREFIX
 
 OVER = ("Succeeded", "Failed", "Error")
 """Phases of a workflow that has ended."""
@@ -67,8 +68,9 @@ def nodes_of(workflow: Object) -> dict[str, Object]:
 
 
 def outputs_of(workflow: Object) -> dict[str, str]:
+    """Return a run's global outputs, without those that only its own steps read."""
     parameters = ((workflow.get("status") or {}).get("outputs") or {}).get("parameters") or []
-    return {p["name"]: str(p.get("value", "")) for p in parameters}
+    return {p["name"]: str(p.get("value", "")) for p in parameters if not p["name"].startswith(INTERNAL_PREFIX)}
 
 
 def artifact_key(workflow: Object, name: str) -> str:

@@ -15,9 +15,9 @@ from steps.cluster import client
 from steps.cluster.policy.declaration import PROTECTED
 from steps.cluster.policy.declared import read_declarations
 from steps.cluster.resource import Cluster
-from steps.core.declare import outputs_folder
 from steps.core.errors import Refused
 from steps.core.log import log
+from steps.core.outputs import write_output
 
 CAN_ASK = "TIPHYS_CAN_ASK"
 """Whether the template shows the form if the step asks for it. Steps without this variable are not checked."""
@@ -45,9 +45,21 @@ def stops_for_approval(values: Mapping[str, Any], outputs: Any) -> bool:
     Raises:
         Refused: The cluster is protected, the run has no valid approval, and the template cannot ask for one here.
     """
-    if values.get("dry_run"):
+    if values.get("dry_run") or not _asks(values["namespace"], values["cluster"]):
         return False
-    namespace, cluster, run = values["namespace"], values["cluster"], os.environ.get("TIPHYS_WORKFLOW", "")
+    for field in dataclasses.fields(outputs) if dataclasses.is_dataclass(outputs) else ():
+        if field.type in (bool, "bool"):
+            write_output(field.name.replace("_", "-"), "false")
+    return True
+
+
+def asks_for_approval(namespace: str, cluster: str) -> bool:
+    """Like :func:`stops_for_approval`, for a step that has made its plan and writes its own outputs."""
+    return os.environ.get(CAN_ASK) == "true" and _asks(namespace, cluster)
+
+
+def _asks(namespace: str, cluster: str) -> bool:
+    run = os.environ.get("TIPHYS_WORKFLOW", "")
     kube = client.connect(namespace)
     # Check a cluster that does not exist yet too, so that a restore asks before it creates a declared cluster.
     resource = kube.find_cluster(cluster) or Cluster({"metadata": {"name": cluster}})
@@ -67,10 +79,7 @@ def stops_for_approval(values: Mapping[str, Any], outputs: Any) -> bool:
             advice = f"submit a new run with `argo resubmit {run} -n {namespace}`"
         raise Refused.because([f"{why}: {advice}, and approve it"])
     log("approval-needed", message=why)
-    for field in dataclasses.fields(outputs) if dataclasses.is_dataclass(outputs) else ():
-        if field.type in (bool, "bool"):
-            (outputs_folder() / field.name.replace("_", "-")).write_text("false")
-    (outputs_folder() / ASKS).write_text("true")
+    write_output(ASKS, "true")
     return True
 
 

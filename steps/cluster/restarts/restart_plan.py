@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 from typing import Any
 
@@ -13,11 +13,15 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.cluster.restarts.election import DEFAULT_WEIGHT, choose_primary
 from steps.cluster.topology import Member, Topology
+from steps.core.errors import BadParameters
 from steps.core.report.verdict import count
+from steps.core.timestamps import format_time
 
 SERVER_CONTAINER = "mysql"
 START_SECONDS = 600
 """Time allowed for a stopped server to start, recover, rejoin the group and catch up."""
+AHEAD_SECONDS = 60
+"""How far `since` may be in the future, to allow for clock skew and for start times that were rounded up."""
 SPARED = "-"
 """Placeholder UID for a pod that must not be restarted.
 
@@ -221,6 +225,12 @@ class Plan:
     def __str__(self) -> str:
         return "; ".join(self.steps()) or "nothing to restart"
 
+    def scope(self) -> list[str]:
+        """Return what an approval covers. The order is left out, because a failover changes it."""
+        servers = len(self.order) + len(self.done)
+        outage = ["an outage"] if self.order and servers < 3 else []
+        return [*(f"restart {pod}" for pod in self.order), *outage]
+
     def steps(self) -> list[str]:
         """Return a description of each action, in order."""
         lines = [f"skip {pod}, which has already been restarted" for pod in self.done]
@@ -248,3 +258,28 @@ def plan(
         method=options.method,
         seconds=timeouts,
     )
+
+
+def parse_since(text: str | None) -> datetime | None:
+    """Parse an ISO 8601 time with a time zone, or raise BadParameters. Return None if the text is empty."""
+    if not text:
+        return None
+    try:
+        time = datetime.fromisoformat(text)
+    except ValueError:
+        time = None
+    if time is None or time.tzinfo is None:
+        raise BadParameters(
+            f"since: {text!r} is not a time with a time zone. Use a value such as 2026-11-21T19:30:00Z."
+        )
+    return time
+
+
+def require_past(time: datetime | None, now: datetime) -> datetime | None:
+    """Return the `since` time. Raise BadParameters if it is in the future, which would restart every member again."""
+    if time is not None and time > now + timedelta(seconds=AHEAD_SECONDS):
+        raise BadParameters(
+            f"since: {format_time(time)} is in the future, so every server would be restarted. The current time is "
+            f"{format_time(now)}. Specify a time in the past, or omit since to restart all servers."
+        )
+    return time

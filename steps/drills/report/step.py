@@ -9,8 +9,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from steps.clients.s3.bucket import Bucket
-from steps.core.declare import artifact, input_file, outputs_folder, parameter, step
+from steps.core.declare import artifact, input_file, parameter, step
 from steps.core.log import log
+from steps.core.outputs import outputs_folder
 from steps.core.report.verdict import ERRORS
 from steps.drills import measurement as measurements
 from steps.drills import options

@@ -15,9 +15,10 @@ import click
 from steps.backups.status.backups import BackupStatus
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, Finding, first, health
 from steps.core import polling
-from steps.core.declare import artifact, outputs_folder, parameter
+from steps.core.declare import artifact, parameter
 from steps.core.errors import FoundCritical, FoundWarning, StepError
 from steps.core.log import log
+from steps.core.outputs import outputs_folder
 from steps.orchestration.inspection import metrics, report, triggers
 from steps.orchestration.inspection.examine import CheckedCluster
 from steps.orchestration.inspection.metrics import LEVELS

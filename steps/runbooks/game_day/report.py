@@ -10,9 +10,10 @@ from pathlib import Path
 
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
-from steps.core.declare import artifact, outputs_folder, parameter, step, target_options
+from steps.core.declare import artifact, parameter, step, target_options
 from steps.core.errors import BadParameters
 from steps.core.log import log
+from steps.core.outputs import outputs_folder
 from steps.core.report.verdict import ERRORS, Outcome
 from steps.drills.report.step import LateReportOutputs, read_verdict
 from steps.runbooks.game_day import drill_runs, history, junit, options, page, state

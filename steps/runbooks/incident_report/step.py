@@ -13,9 +13,10 @@ import click
 from steps.cluster import client
 from steps.cluster.health.finding import unknown
 from steps.cluster.waiting import FAILOVER_SECONDS
-from steps.core.declare import artifact, option, outputs_folder, parameter, step, target_options
+from steps.core.declare import artifact, option, parameter, step, target_options
 from steps.core.documents import lookup
 from steps.core.log import log
+from steps.core.outputs import outputs_folder
 from steps.core.parameters import NAMESPACE_NAME, Text
 from steps.core.parameters.spelling import duration_seconds
 from steps.runbooks.incident_report import present, report

@@ -30,9 +30,10 @@ from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import list_objects, list_uploads
 from steps.cluster.resource import Cluster
-from steps.core.declare import artifact, option, outputs_folder, parameter, step, target_options
+from steps.core.declare import artifact, option, parameter, step, target_options
 from steps.core.errors import BadParameters
 from steps.core.log import log
+from steps.core.outputs import outputs_folder
 from steps.core.parameters import Text
 from steps.core.report.text import join_names
 from steps.runbooks.prune_backups.binlogs import PrunedHistory, prune_binlogs

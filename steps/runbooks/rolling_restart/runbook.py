@@ -5,6 +5,8 @@ from steps.core.runbook import PREFLIGHT, Declaration, Disruption
 RUNBOOK = Declaration(
     name="rolling-restart",
     disruptions={"rolling-restart": Disruption.RESTART},
+    cluster_lock=True,
+    work_tables=True,
     dry_run=PREFLIGHT,
     webhook=("cluster", "method", "since", "member-timeout-seconds", "measure", "dry-run"),
 )

@@ -25,8 +25,9 @@ from steps.cluster.policy.declared import with_declared
 from steps.cluster.policy.production import is_production
 from steps.cluster.resource import Cluster
 from steps.cluster.topology import read_topology
-from steps.core.declare import artifact, option, outputs_folder, parameter, step, target_options
+from steps.core.declare import artifact, option, parameter, step, target_options
 from steps.core.errors import Incomplete, Refused, Temporary
+from steps.core.outputs import outputs_folder
 from steps.core.parameters import Text
 from steps.core.termination import stop_on_sigterm
 from steps.runbooks.undo_transaction.request import BATCH_ROWS, CONFLICTS_FILE, ROWS_PER_SECOND, LiveCluster, Request

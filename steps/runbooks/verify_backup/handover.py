@@ -6,7 +6,8 @@ from pathlib import Path
 from typing import Any
 
 from steps.backups.scratch.records import ORDER, dump_record
-from steps.core.declare import input_file, option, outputs_folder
+from steps.core.declare import input_file, option
+from steps.core.outputs import outputs_folder
 from steps.core.parameters import NAMESPACE_NAME
 
 namespace_option = option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the scratch cluster.")

@@ -29,8 +29,9 @@ from steps.backups.scratch.records import (
 )
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
-from steps.core.declare import artifact, option, outputs_folder, parameter, step
+from steps.core.declare import artifact, option, parameter, step
 from steps.core.log import log
+from steps.core.outputs import outputs_folder
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
 from steps.core.report.verdict import ERRORS, Outcome
 from steps.runbooks.verify_backup import page

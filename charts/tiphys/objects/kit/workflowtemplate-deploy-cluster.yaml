@@ -113,9 +113,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-runbooks
-  synchronization:
-    mutexes:
-      - name: cluster-{{workflow.parameters.cluster}}
   templates:
     - metadata:
         annotations:
@@ -161,6 +158,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -248,6 +247,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -284,6 +288,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -305,6 +311,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -365,8 +383,6 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: deploy-cluster-gate-wait-for-repairs-lock
         - - name: deploy-cluster
             arguments:
               parameters:
@@ -394,7 +410,7 @@ spec:
                   value: '{{workflow.parameters.timeout-seconds}}'
                 - name: can-ask
                   value: "true"
-            template: deploy-cluster-gate-deploy-cluster-slot
+            template: deploy-cluster-gate-deploy-cluster-run
         - - name: approval
             template: deploy-cluster-gate-approved
             when: '{{steps.deploy-cluster.outputs.parameters.asks-approval}} == true'
@@ -410,7 +426,67 @@ spec:
             template: approval
         - - name: approved
             template: deploy-cluster-gate
-    - name: deploy-cluster-gate-deploy-cluster-lock
+    - name: deploy-cluster-gate-deploy-cluster-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: servers
+          - name: routers
+          - name: version
+          - name: mycnf
+          - name: storage
+          - name: environment
+          - name: drills
+          - name: backups
+          - name: binlogs
+          - name: timeout-seconds
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.deploy-cluster.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: deploy-cluster-gate-deploy-cluster-run-wait-for-repairs-lock
+        - - name: deploy-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
+                - name: storage
+                  value: '{{inputs.parameters.storage}}'
+                - name: environment
+                  value: '{{inputs.parameters.environment}}'
+                - name: drills
+                  value: '{{inputs.parameters.drills}}'
+                - name: backups
+                  value: '{{inputs.parameters.backups}}'
+                - name: binlogs
+                  value: '{{inputs.parameters.binlogs}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: deploy-cluster-gate-deploy-cluster-run-slot
+      synchronization:
+        mutexes:
+          - name: cluster-{{workflow.parameters.cluster}}
+    - name: deploy-cluster-gate-deploy-cluster-run-lock
       inputs:
         parameters:
           - name: cluster
@@ -468,7 +544,7 @@ spec:
       synchronization:
         mutexes:
           - name: change-{{workflow.parameters.cluster}}
-    - name: deploy-cluster-gate-deploy-cluster-slot
+    - name: deploy-cluster-gate-deploy-cluster-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -522,7 +598,7 @@ spec:
                   value: '{{inputs.parameters.timeout-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: deploy-cluster-gate-deploy-cluster-lock
+            template: deploy-cluster-gate-deploy-cluster-run-lock
       synchronization:
         semaphores:
           - configMapKeyRef:
@@ -531,7 +607,7 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
-    - name: deploy-cluster-gate-wait-for-repairs-lock
+    - name: deploy-cluster-gate-deploy-cluster-run-wait-for-repairs-lock
       retryStrategy:
         backoff:
           duration: "1s"

@@ -93,9 +93,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-runbooks
-  synchronization:
-    mutexes:
-      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -251,6 +248,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -310,6 +309,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -327,8 +331,6 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: import-wait-for-repairs-lock
         - - name: import-sql
             arguments:
               parameters:
@@ -348,7 +350,7 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: can-ask
                   value: "true"
-            template: import-import-sql-slot
+            template: import-import-sql-run
         - - name: approval
             template: import-approved
             when: '{{steps.import-sql.outputs.parameters.asks-approval}} == true'
@@ -379,6 +381,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -400,6 +404,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -464,7 +480,55 @@ spec:
             template: approval
         - - name: approved
             template: import
-    - name: import-import-sql-lock
+    - name: import-import-sql-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: file
+          - name: schema
+          - name: replace
+          - name: invisible-key
+          - name: parallel
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.import-sql.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: import-import-sql-run-wait-for-repairs-lock
+        - - name: import-sql
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: file
+                  value: '{{inputs.parameters.file}}'
+                - name: schema
+                  value: '{{inputs.parameters.schema}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: import-import-sql-run-slot
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: import-import-sql-run-lock
       inputs:
         parameters:
           - name: cluster
@@ -510,7 +574,7 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: import-import-sql-slot
+    - name: import-import-sql-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -552,7 +616,7 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: import-import-sql-lock
+            template: import-import-sql-run-lock
       synchronization:
         semaphores:
           - configMapKeyRef:
@@ -561,7 +625,7 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
-    - name: import-wait-for-repairs-lock
+    - name: import-import-sql-run-wait-for-repairs-lock
       retryStrategy:
         backoff:
           duration: "1s"

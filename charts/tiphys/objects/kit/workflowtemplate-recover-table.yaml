@@ -92,9 +92,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-verifications
-  synchronization:
-    mutexes:
-      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-recover-'' : ''recover-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -298,6 +295,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -461,6 +463,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -722,6 +726,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -743,6 +749,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -803,7 +821,7 @@ spec:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
             template: recover-remove
-            when: '{{workflow.parameters.dry-run}} != true'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'''
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -839,7 +857,7 @@ spec:
                   value: '{{workflow.parameters.replace}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
-            template: recover-preflight
+            template: recover-recover-preflight-run
         - - name: approval
             template: approval
             when: '{{steps.recover-preflight.outputs.parameters.needs-approval}} == true'
@@ -860,8 +878,101 @@ spec:
                   value: '{{workflow.parameters.replace}}'
                 - name: request
                   value: '{{steps.recover-preflight.outputs.parameters.request}}'
-            template: recover-table
+            template: recover-recover-table-run
             when: '{{steps.recover-preflight.outputs.parameters.go}} == true'
+    - name: recover-recover-preflight-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: tables
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: backup
+          - name: replace
+          - name: dry-run
+      outputs:
+        parameters:
+          - name: go
+            valueFrom:
+              parameter: '{{steps.recover-preflight.outputs.parameters.go}}'
+          - name: needs-approval
+            valueFrom:
+              parameter: '{{steps.recover-preflight.outputs.parameters.needs-approval}}'
+          - name: request
+            valueFrom:
+              parameter: '{{steps.recover-preflight.outputs.parameters.request}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: recover-preflight
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+            template: recover-preflight
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-recover-'' : ''recover-''}}{{workflow.parameters.cluster}}'
+    - name: recover-recover-table-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: replace
+          - name: request
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: recover-table
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: request
+                  value: '{{inputs.parameters.request}}'
+            template: recover-table
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-recover-'' : ''recover-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

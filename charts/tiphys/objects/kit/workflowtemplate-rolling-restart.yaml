@@ -135,9 +135,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-runbooks
-  synchronization:
-    mutexes:
-      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -182,6 +179,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -263,10 +262,20 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/summary
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: asks-approval
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -339,14 +348,18 @@ spec:
       timeout: "5m"
     - name: afterwards
       steps:
-        - - name: drill-undo
+        - - name: roll-back
             arguments:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
                 - name: keep-ledger
                   value: "false"
+            continueOn:
+              error: true
+              failed: true
             template: drill-undo
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -380,6 +393,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -401,6 +416,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -461,8 +488,6 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: rolling-restart-gate-wait-for-repairs-lock
         - - name: rolling-restart
             arguments:
               parameters:
@@ -486,7 +511,7 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: can-ask
                   value: "true"
-            template: rolling-restart-gate-rolling-restart-slot
+            template: rolling-restart-gate-rolling-restart-run
         - - name: approval
             template: rolling-restart-gate-approved
             when: '{{steps.rolling-restart.outputs.parameters.asks-approval}} == true'
@@ -502,7 +527,61 @@ spec:
             template: approval
         - - name: approved
             template: rolling-restart-gate
-    - name: rolling-restart-gate-rolling-restart-lock
+    - name: rolling-restart-gate-rolling-restart-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: method
+          - name: since
+          - name: member-timeout-seconds
+          - name: measure
+          - name: app-url
+          - name: app-verify-tls
+          - name: allow-outage
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.rolling-restart.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: rolling-restart-gate-rolling-restart-run-wait-for-repairs-lock
+        - - name: rolling-restart
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: method
+                  value: '{{inputs.parameters.method}}'
+                - name: since
+                  value: '{{inputs.parameters.since}}'
+                - name: member-timeout-seconds
+                  value: '{{inputs.parameters.member-timeout-seconds}}'
+                - name: measure
+                  value: '{{inputs.parameters.measure}}'
+                - name: app-url
+                  value: '{{inputs.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{inputs.parameters.app-verify-tls}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: rolling-restart-gate-rolling-restart-run-slot
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: rolling-restart-gate-rolling-restart-run-lock
       inputs:
         parameters:
           - name: cluster
@@ -554,7 +633,7 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: rolling-restart-gate-rolling-restart-slot
+    - name: rolling-restart-gate-rolling-restart-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -602,7 +681,7 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: rolling-restart-gate-rolling-restart-lock
+            template: rolling-restart-gate-rolling-restart-run-lock
       synchronization:
         semaphores:
           - configMapKeyRef:
@@ -611,7 +690,7 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
-    - name: rolling-restart-gate-wait-for-repairs-lock
+    - name: rolling-restart-gate-rolling-restart-run-wait-for-repairs-lock
       retryStrategy:
         backoff:
           duration: "1s"

@@ -85,9 +85,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-credentials
-  synchronization:
-    mutexes:
-      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -129,6 +126,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -175,6 +174,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -258,7 +262,7 @@ spec:
               error: true
               failed: true
             template: drill-undo
-            when: '{{workflow.status}} != Succeeded'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && {{workflow.status}} != Succeeded'
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -292,6 +296,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -313,6 +319,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -373,8 +391,6 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: rotate-credentials-gate-wait-for-repairs-lock
         - - name: rotate-credentials
             arguments:
               parameters:
@@ -392,7 +408,7 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: can-ask
                   value: "true"
-            template: rotate-credentials-gate-rotate-credentials-slot
+            template: rotate-credentials-gate-rotate-credentials-run
         - - name: approval
             template: rotate-credentials-gate-approved
             when: '{{steps.rotate-credentials.outputs.parameters.asks-approval}} == true'
@@ -408,7 +424,52 @@ spec:
             template: approval
         - - name: approved
             template: rotate-credentials-gate
-    - name: rotate-credentials-gate-rotate-credentials-lock
+    - name: rotate-credentials-gate-rotate-credentials-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: accounts
+          - name: discard-old
+          - name: allow-outage
+          - name: timeout-seconds
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.rotate-credentials.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: rotate-credentials-gate-rotate-credentials-run-wait-for-repairs-lock
+        - - name: rotate-credentials
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: accounts
+                  value: '{{inputs.parameters.accounts}}'
+                - name: discard-old
+                  value: '{{inputs.parameters.discard-old}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: rotate-credentials-gate-rotate-credentials-run-slot
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: rotate-credentials-gate-rotate-credentials-run-lock
       inputs:
         parameters:
           - name: cluster
@@ -451,7 +512,7 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: rotate-credentials-gate-rotate-credentials-slot
+    - name: rotate-credentials-gate-rotate-credentials-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -490,7 +551,7 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: rotate-credentials-gate-rotate-credentials-lock
+            template: rotate-credentials-gate-rotate-credentials-run-lock
       synchronization:
         semaphores:
           - configMapKeyRef:
@@ -499,7 +560,7 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
-    - name: rotate-credentials-gate-wait-for-repairs-lock
+    - name: rotate-credentials-gate-rotate-credentials-run-wait-for-repairs-lock
       retryStrategy:
         backoff:
           duration: "1s"

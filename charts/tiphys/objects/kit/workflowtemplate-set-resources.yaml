@@ -98,9 +98,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-resources
-  synchronization:
-    mutexes:
-      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -145,6 +142,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -218,6 +217,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: internal_requested_plan
+            globalName: internal_requested_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_requested_plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -298,6 +302,7 @@ spec:
                 - name: keep-ledger
                   value: "false"
             template: drill-undo
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true'
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -331,6 +336,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_PLAN
+            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -352,6 +359,18 @@ spec:
       inputs:
         parameters:
           - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
       retryStrategy:
         backoff:
           duration: "1s"
@@ -412,8 +431,6 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: set-resources-gate-wait-for-repairs-lock
         - - name: set-resources
             arguments:
               parameters:
@@ -437,7 +454,7 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: can-ask
                   value: "true"
-            template: set-resources-gate-set-resources-slot
+            template: set-resources-gate-set-resources-run
         - - name: approval
             template: set-resources-gate-approved
             when: '{{steps.set-resources.outputs.parameters.asks-approval}} == true'
@@ -453,7 +470,61 @@ spec:
             template: approval
         - - name: approved
             template: set-resources-gate
-    - name: set-resources-gate-set-resources-lock
+    - name: set-resources-gate-set-resources-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: cpu
+          - name: memory
+          - name: buffer-pool
+          - name: pending-timeout-seconds
+          - name: member-timeout-seconds
+          - name: measure
+          - name: allow-outage
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.set-resources.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: set-resources-gate-set-resources-run-wait-for-repairs-lock
+        - - name: set-resources
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: cpu
+                  value: '{{inputs.parameters.cpu}}'
+                - name: memory
+                  value: '{{inputs.parameters.memory}}'
+                - name: buffer-pool
+                  value: '{{inputs.parameters.buffer-pool}}'
+                - name: pending-timeout-seconds
+                  value: '{{inputs.parameters.pending-timeout-seconds}}'
+                - name: member-timeout-seconds
+                  value: '{{inputs.parameters.member-timeout-seconds}}'
+                - name: measure
+                  value: '{{inputs.parameters.measure}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: set-resources-gate-set-resources-run-slot
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: set-resources-gate-set-resources-run-lock
       inputs:
         parameters:
           - name: cluster
@@ -505,7 +576,7 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: set-resources-gate-set-resources-slot
+    - name: set-resources-gate-set-resources-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -553,7 +624,7 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: set-resources-gate-set-resources-lock
+            template: set-resources-gate-set-resources-run-lock
       synchronization:
         semaphores:
           - configMapKeyRef:
@@ -562,7 +633,7 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
-    - name: set-resources-gate-wait-for-repairs-lock
+    - name: set-resources-gate-set-resources-run-wait-for-repairs-lock
       retryStrategy:
         backoff:
           duration: "1s"

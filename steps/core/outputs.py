@@ -1,0 +1,76 @@
+"""Writes a step's output parameters and artifacts to the folder from which Argo collects them."""
+
+from __future__ import annotations
+
+import dataclasses
+import os
+import shutil
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from steps.core.errors import StepError, Temporary
+from steps.core.parameters import as_text
+
+OUTPUTS = "/tmp/outputs"
+INTERNAL_PREFIX = "internal_"
+"""Prefix of the global outputs with which the steps of a run inform each other. They are not shown to users."""
+UNCHANGED = f"{INTERNAL_PREFIX}unchanged"
+"""Output that is true if the run has failed before its first change, so that the exit handler has nothing to do."""
+
+
+def outputs_folder() -> Path:
+    """Return the folder for output parameters and artifacts (``STEP_OUTPUTS``), creating it if needed."""
+    folder = Path(os.environ.get("STEP_OUTPUTS", OUTPUTS))
+    folder.mkdir(parents=True, exist_ok=True)
+    return folder
+
+
+def printable_outputs(outputs: Any) -> dict[str, str]:
+    """Return the output parameters as strings, by name. Artifacts are not included."""
+    if outputs is None:
+        return {}
+    fields = dataclasses.fields(outputs)
+    pairs = ((f.name.replace("_", "-"), getattr(outputs, f.name)) for f in fields if "file" not in f.metadata)
+    return {name: as_text(value) for name, value in pairs}
+
+
+def write_outputs(outputs: Any) -> None:
+    """Write one file per output parameter to the outputs folder, and copy the artifacts there."""
+    if outputs is None:
+        return
+    folder = outputs_folder()
+    for name, value in printable_outputs(outputs).items():
+        (folder / name).write_text(value)
+    for field in dataclasses.fields(outputs):
+        if "file" in field.metadata and (source := getattr(outputs, field.name)) is not None:
+            target = folder / field.metadata["file"]
+            if Path(source).resolve() != target.resolve():
+                shutil.copyfile(source, target)
+
+
+def write_output(name: str, value: str) -> None:
+    """Write an output parameter that is not a field of the step's result."""
+    (outputs_folder() / name).write_text(value)
+
+
+def report_unchanged() -> None:
+    """Record that the run fails without having changed anything. Outside a workflow, this does nothing."""
+    if os.environ.get("TIPHYS_WORKFLOW"):
+        write_output(UNCHANGED, "true")
+
+
+@contextmanager
+def reporting_unchanged(unless: Callable[[], bool] = lambda: False) -> Iterator[None]:
+    """Surround code that precedes the run's first change, and call `report_unchanged` if it ends the run.
+
+    Args:
+        unless: Returns whether an earlier attempt may have changed something.
+    """
+    try:
+        yield
+    except StepError as error:
+        if not isinstance(error, Temporary) and not unless():
+            report_unchanged()
+        raise

@@ -1,0 +1,277 @@
+"""The base class of a step that changes a cluster.
+
+    plan (also the dry run) -> approval -> plan again -> lock -> apply -> verify -> outputs;  on failure: roll back
+
+A run that needs approval ends its pod after the plan. The template shows the form, and then starts the step again.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
+from dataclasses import dataclass, field
+from functools import cached_property
+from pkgutil import resolve_name
+from typing import Any, ClassVar, Generic, TypeVar
+
+from steps.clients.kube.retry import retry_temporary
+from steps.clients.mysql.connection import Credentials
+from steps.cluster import client
+from steps.cluster.client import Kube
+from steps.cluster.credentials import root_credentials
+from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
+from steps.cluster.locks.record import ClusterLock
+from steps.cluster.options import RunOptions
+from steps.cluster.policy import approved_plan, protection
+from steps.cluster.resource import Cluster
+from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
+from steps.core.errors import Refused, StepError, Temporary
+from steps.core.log import log
+from steps.core.outputs import reporting_unchanged
+from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
+from steps.core.runbook import Declaration
+from steps.core.termination import refuse_if_stopped, stop_on_sigterm
+
+Options = TypeVar("Options", bound=RunOptions)
+Outputs = TypeVar("Outputs")
+
+FAILURE = "failure"
+"""Key in the lock's state for the error that started a rollback. A retry then continues the rollback."""
+RELEASE_SECONDS = 60.0
+"""Time to keep retrying the release of the lock before leaving it to the exit handler."""
+AWAITS_APPROVAL = "Waiting for approval, nothing was changed."
+
+
+@dataclass(kw_only=True)
+class Plan:
+    """The result of :meth:`Change.plan`.
+
+    Attributes:
+        actions: The actions in order, as the dry run lists them.
+        scope: Short phrases for the actions, objects and kinds of loss that an approval covers, without any count or
+            time that may change while the run waits. The default is `actions`.
+        may_grow: The counts that can grow between the approval and the change, such as "the number of rows".
+        text: The plan as shown after the first sentence of a dry run, if a list of `actions` is not enough.
+        nothing_to_do: The summary of a run that ends here, because the cluster is already as requested.
+        state: JSON values to store in the cluster lock, for a retry and for the rollback.
+        seconds: Upper limit of the change's duration. Outside a workflow, the lock expires after it.
+    """
+
+    actions: Sequence[str] = ()
+    refusals: list[str] = field(default_factory=list)
+    warnings: Sequence[str] = ()
+    scope: Collection[str] | None = None
+    may_grow: str = ""
+    text: str = ""
+    nothing_to_do: str = ""
+    state: Mapping[str, Any] = field(default_factory=dict)
+    seconds: float = 3600
+
+
+class Change(ABC, Generic[Options, Outputs]):
+    """One attempt to change a cluster. A subclass supplies `plan`, `apply`, `verify` and `outputs`.
+
+    Attributes:
+        declaration: The runbook's rules, including the function that rolls it back.
+        stop_reason: Returns the reason to stop after a SIGTERM, or an empty string.
+        held: The cluster lock. It exists from `apply` onwards, if the declaration has `cluster_lock`.
+    """
+
+    declaration: ClassVar[Declaration]
+    held: HeldLock
+
+    def __init__(self, options: Options) -> None:
+        self.options = options
+        self.cluster = options.cluster
+        self.dry_run = bool(getattr(options, "dry_run", False))
+        self.stop_reason: Callable[[], str] = stop_on_sigterm()
+
+    @abstractmethod
+    def plan(self) -> Plan:
+        """Read the cluster and decide what to do, without changing anything.
+
+        After an interruption, `interrupted` has the state of the first plan, and the cluster may be half changed.
+        """
+
+    @abstractmethod
+    def apply(self) -> None:
+        """Make the changes that are still missing."""
+
+    @abstractmethod
+    def verify(self) -> None:
+        """Read the result from the cluster, and raise StepError if it is not what was planned."""
+
+    @abstractmethod
+    def outputs(self, summary: str) -> Outputs:
+        """Return the step's outputs, also after a refusal or a failure.
+
+        Args:
+            summary: The text of a run that changed nothing. It is empty once `apply` has started.
+        """
+
+    def roll_back(self) -> str:
+        """Revert a failed attempt with the declared function, and return a sentence about the result, if any."""
+        if not self.declaration.rollback:
+            return ""
+        outcome = resolve_name(self.declaration.rollback)(self.kube, self.cluster, self.held.lock)
+        return outcome if isinstance(outcome, str) else ""
+
+    def lock_refusals(self) -> list[str]:
+        """Return the reason why the run cannot take the cluster lock, if there is one."""
+        return lock_refusals(self.resource, self.options.workflow) if self.declaration.cluster_lock else []
+
+    @cached_property
+    def kube(self) -> Kube:
+        return client.connect(self.options.namespace)
+
+    @cached_property
+    def resource(self) -> Cluster:
+        """The InnoDBCluster before this attempt changed it."""
+        return self.kube.cluster(self.cluster)
+
+    @cached_property
+    def credentials(self) -> Credentials:
+        return root_credentials(self.kube, self.resource)
+
+    @cached_property
+    def snapshot(self) -> ClusterSnapshot:
+        """The pods and the topology at the time of the plan."""
+        return read_settled_cluster(self.kube, self.cluster, self.credentials)
+
+    @cached_property
+    def interrupted(self) -> ClusterLock | None:
+        """The lock that an earlier attempt of this run has left, or None."""
+        if self.dry_run or not self.declaration.cluster_lock:
+            return None
+        return interrupted_run(self.resource, self.options.workflow, self.declaration.name)
+
+    def run(self) -> Outputs:
+        """Plan the change, and make it unless the run is dry, refused or waits for approval."""
+        with reporting_unchanged(unless=self._may_have_changed):
+            plan = self.checked_plan()
+            if self.dry_run:
+                return self.outputs(plan.nothing_to_do or self.describe(plan, DRY_RUN))
+            if not self.interrupted:
+                if plan.nothing_to_do:
+                    return self.outputs(plan.nothing_to_do)
+                if protection.asks_for_approval(self.options.namespace, self.cluster):
+                    return self.request_approval(plan)
+                approved_plan.require_covered(_scope(plan))
+                refuse_if_stopped(self.stop_reason)
+        try:
+            self._change(plan)
+        except StepError as error:
+            if error.outputs is None and not isinstance(error, Temporary):
+                with suppress(StepError):  # The error is more important than outputs that cannot be read.
+                    error.outputs = self.outputs("")
+            raise
+        return self.outputs("")
+
+    def checked_plan(self) -> Plan:
+        """Return the plan, or raise Refused. The preflight of a runbook with its own approval calls this."""
+        plan = self.plan()
+        if self.interrupted:
+            log("run-resumed", cluster=self.cluster, since=self.interrupted.since)
+        else:
+            plan.refusals += self._shared_refusals()
+        for warning in plan.warnings:
+            log("warning-given", message=warning)
+        if plan.refusals:
+            raise self.refusal(plan)
+        return plan
+
+    def refusal(self, plan: Plan) -> StepError:
+        """Return the error for a plan with refusals. A dry run also lists them in its outputs."""
+        summary = "\n".join([DRY_RUN_REFUSED, *numbered(plan.refusals)])
+        return Refused.because(plan.refusals, self.outputs(summary) if self.dry_run else None)
+
+    def describe(self, plan: Plan, heading: str) -> str:
+        """Format a plan for a terminal. `heading` is the sentence that says that nothing was changed."""
+        if plan.text:
+            return f"{heading} {plan.text}"
+        actions = numbered(plan.actions or ["do nothing"])
+        warnings = [line for warning in plan.warnings for line in wrapped(f"warning: {warning}")]
+        return "\n".join([f"{heading} On cluster {self.cluster} this would:", *actions, *warnings])
+
+    def request_approval(self, plan: Plan) -> Outputs:
+        """Record what the approval will cover, and return the outputs that show it."""
+        terms = approved_plan.request(_scope(plan), plan.may_grow)
+        return self.outputs("\n".join([self.describe(plan, AWAITS_APPROVAL), *wrapped(terms, indent=0)]))
+
+    def observe(self) -> AbstractContextManager[object]:
+        """Return a context that surrounds `apply`, `verify` and a rollback. `MeasuredChange` runs its clients in it."""
+        return nullcontext()
+
+    def conclude(self) -> None:
+        """Finish a verified change while the lock is held. An error from here does not cause a rollback."""
+
+    def _shared_refusals(self) -> list[str]:
+        return self.lock_refusals()
+
+    def _may_have_changed(self) -> bool:
+        """Return whether an earlier attempt may have left something for the exit handler."""
+        if self.dry_run or not self.declaration.cluster_lock:
+            return False
+        try:
+            # The journal is written before the annotation, and it outlives a deleted cluster.
+            if journal.find(self.kube, self.options.workflow) is not None:
+                return True
+            return self.kube.find_cluster(self.cluster) is not None and self.interrupted is not None
+        except StepError:
+            return True
+
+    def _change(self, plan: Plan) -> None:
+        with self._locked(plan), ExitStack() as stack:
+            if self.interrupted and (failure := self.interrupted.previous_state.get(FAILURE)):
+                raise StepError(self._after_failure(str(failure)))
+            try:
+                stack.enter_context(self.observe())
+                self.apply()
+                self.verify()
+            except Temporary:
+                raise  # Either a retry resumes the change, or the exit handler rolls it back.
+            except StepError as error:
+                error.args = (self._after_failure(str(error)),)
+                raise
+            self.conclude()
+
+    @contextmanager
+    def _locked(self, plan: Plan) -> Iterator[None]:
+        """Hold the cluster lock. Fail if it cannot be released, because no exit handler follows a success."""
+        if not self.declaration.cluster_lock:
+            yield
+            return
+        workflow, name = self.options.workflow, self.declaration.name
+        with hold_lock(self.kube, self.cluster, workflow, name, state=plan.state, expires_after=plan.seconds) as held:
+            self.held = held
+            yield
+            held.keep()
+        try:
+            retry_temporary(lambda: cluster_lock.release(self.kube, self.cluster, workflow), RELEASE_SECONDS)
+        except StepError as error:
+            raise StepError(
+                f"The change is complete, but {self.cluster} is still locked by this run: {str(error).rstrip('.')}. "
+                "The exit handler or the CronWorkflow reap will release the lock within minutes."
+            ) from error
+
+    def _after_failure(self, failure: str) -> str:
+        """Roll the change back if the runbook can, and return the failure together with the result."""
+        if not self.declaration.rollback:
+            return failure
+        if reason := self.stop_reason():
+            self.held.keep()  # The pod is killed before a rollback could finish.
+            return f"{failure} The exit handler will roll the change back ({reason})."
+        log("rollback-started", cluster=self.cluster, why=failure)
+        with suppress(StepError):  # Without the record, a retry repeats the change before it rolls back.
+            self.held.save({FAILURE: failure})
+        try:
+            return f"{failure} {self.roll_back()}".strip()
+        except StepError as error:
+            self.held.keep()
+            return f"{failure} The rollback is incomplete, and the exit handler or reap will continue it: {error}"
+
+
+def _scope(plan: Plan) -> Collection[str]:
+    return plan.actions if plan.scope is None else plan.scope

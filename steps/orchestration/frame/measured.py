@@ -1,0 +1,109 @@
+"""A change whose impact is measured by test clients that write through the Router."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from steps.cluster.primary import primary_session
+from steps.cluster.topology import read_topology
+from steps.core.errors import StepError, Temporary, VerdictFail
+from steps.core.report.verdict import count
+from steps.drills.workload.measure import RESTART_INTERVAL_SECONDS, WorkloadMeasurement, endpoint_to_watch
+from steps.drills.workload.verification import clear_unless_diverged
+from steps.orchestration.frame.change import Change, Options, Outputs
+from steps.orchestration.measured import MeasuredRun
+
+if TYPE_CHECKING:
+    from steps.drills.workload.app_endpoint import AppEndpoint
+
+NO_ROUTER = "no Router is ready, so downtime cannot be measured; check the Router pods, or set measure=false"
+
+
+class MeasuredChange(Change[Options, Outputs], MeasuredRun):
+    """A change with the option `measure`, and optionally `app_url` and `app_verify_tls`.
+
+    The step fails with the verdict FAIL if an acknowledged write is missing on a member.
+
+    Attributes:
+        interval: Seconds between the writes of each client.
+        completed: The start of a sentence that says that the change itself succeeded.
+        measures: Whether the clients run. `plan` may turn it off if the change cannot affect them.
+    """
+
+    interval = RESTART_INTERVAL_SECONDS
+    completed = "The change was applied"
+
+    def __init__(self, options: Options) -> None:
+        super().__init__(options)
+        self.measures = bool(getattr(options, "measure", False))
+        self.events = []
+        self.writes = None
+        self.impact = None
+        self.resumed = False
+
+    @cached_property
+    def app_endpoint(self) -> AppEndpoint | None:
+        if not hasattr(self.options, "app_url"):
+            return None
+        values = vars(self.options)
+        url, verify_tls = values["app_url"], values["app_verify_tls"]
+        return endpoint_to_watch(self.kube, self.cluster, url, verify_tls, measure=values["measure"])
+
+    def _shared_refusals(self) -> list[str]:
+        self.app_endpoint  # noqa: B018 (an invalid URL must also fail a dry run)
+        has_no_router = self.measures and not self.snapshot.ready_routers
+        return [*super()._shared_refusals(), *([NO_ROUTER] if has_no_router else [])]
+
+    @contextmanager
+    def observe(self) -> Iterator[None]:
+        self.resumed = self.interrupted is not None
+        if not self.measures:
+            yield
+            return
+        clients = WorkloadMeasurement(
+            self.kube,
+            self.cluster,
+            self.credentials,
+            self.options.workflow,
+            app_endpoint=self.app_endpoint,
+            stop_reason=self.stop_reason,
+            interval=self.interval,
+        )
+        with clients as self.writes:
+            try:
+                yield
+            except StepError as error:
+                # Keep the measurements of a failed change, unless the step is being stopped or will be retried.
+                if not isinstance(error, Temporary) and not self.stop_reason():
+                    with suppress(StepError):
+                        self.measure()
+                raise
+
+    def conclude(self) -> None:
+        impact = self.measure()
+        if impact is None:
+            if self.resumed:
+                self._delete_test_rows()
+        elif impact.verification.diverged:
+            raise VerdictFail(f"{self.completed}. {impact.verification.divergence_report}")
+        elif impact.lost:
+            raise VerdictFail(
+                f"{self.completed}, but {count(impact.lost, 'acknowledged write')} could not be found on every "
+                f"member: {'; '.join(impact.lines())}. Run check-cluster before any other runbook."
+            )
+
+    def current_primary(self) -> str:
+        """Return the primary's pod for the outputs, or an empty string if it cannot be determined."""
+        try:
+            primary = read_topology(self.kube, self.cluster, credentials=self.credentials).primary
+        except StepError:
+            return ""
+        return primary.pod if primary else ""
+
+    def _delete_test_rows(self) -> None:
+        """Delete the rows that the clients of an interrupted attempt have written."""
+        with primary_session(self.kube, self.cluster, self.credentials) as connection:
+            clear_unless_diverged(self.kube, self.cluster, self.credentials, connection, {self.options.workflow})
