@@ -115,6 +115,34 @@ def test_invisible_key_is_replaced_by_a_key_added_later(source, copy):
     assert [row[0] for row in sql(copy, "SHOW COLUMNS FROM app.keyless")] == ["my_row_id", "n", "note"]
 
 
+@pytest.mark.parametrize(
+    "changes",
+    [
+        ["ALTER TABLE app.t ADD note TEXT", "CREATE INDEX by_n ON app.t (n)"],
+        ["ALTER TABLE app.t MODIFY id BIGINT AUTO_INCREMENT AFTER n"],
+        [
+            "ALTER TABLE app.t ADD note TEXT",
+            "ALTER TABLE app.t ADD PRIMARY KEY (id, n)",
+            "DELETE FROM app.t WHERE n = 2",
+        ],
+    ],
+)
+def test_keyless_table_with_auto_increment_has_a_usable_key_after_the_replay(source, copy, changes):
+    source.commit("CREATE TABLE app.t (id INT AUTO_INCREMENT, n INT DEFAULT 0, KEY (id), PRIMARY KEY (n))")
+    source.commit("INSERT INTO app.t VALUES (1, 1), (1, 2), (2, 3)", "ALTER TABLE app.t DROP PRIMARY KEY")
+    source.back_up()
+    source.commit(*changes)
+
+    assert recover_into(copy, source, invisible_key=True).verdict == "complete"
+
+    rows = "SELECT * FROM app.t ORDER BY id, n"
+    assert sql(copy, rows) == sql(source.primary, rows)
+    assert sql(copy, "SHOW KEYS FROM app.t WHERE key_name = 'PRIMARY'")
+    values = ", ".join("DEFAULT" for _ in sql(source.primary, "SHOW COLUMNS FROM app.t"))
+    sql(copy, *[f"INSERT INTO app.t VALUES ({values})"] * 2)
+    assert sql(copy, "SELECT id FROM app.t WHERE n = 0 ORDER BY id") == [(3,), (4,)]
+
+
 def test_temporary_tables_in_statement_format_are_skipped(source, copy):
     source.commit("CREATE TABLE app.t (id INT PRIMARY KEY)", "INSERT INTO app.t VALUES (1)")
     source.back_up()

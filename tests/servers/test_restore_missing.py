@@ -232,6 +232,9 @@ def test_keyless_tables_are_restored_if_empty_or_with_invisible_key(connection: 
         restored(full)
     assert restored(full, invisible_key=True).verdict == "complete"
     assert query(connection, "SELECT * FROM lib.message_queue") == [(1, "a"), (2, "b")]
+    for content in "cd":
+        query(connection, "INSERT INTO lib.message_queue VALUES (NULL, %s)", [content])
+    assert query(connection, "SELECT * FROM lib.message_queue WHERE message_id > 2") == [(3, "c"), (4, "d")]
 
 
 def test_tables_are_restored_without_their_tablespaces(connection: Any, bucket: Bucket) -> None:

@@ -38,6 +38,7 @@ BEFORE_BACKUP = (
     "CREATE TABLE ledger (id INT PRIMARY KEY AUTO_INCREMENT, n INT, doc JSON) COMMENT 'emoji 😀'",
     "INSERT INTO ledger (n, doc) VALUES (0, JSON_OBJECT('day', DATE '2026-01-01', 'price', 1.5))",
     "CREATE TABLE keyless (n INT)",
+    "CREATE TABLE keyless_counted (id INT AUTO_INCREMENT, KEY (id))",
     "CREATE TABLE logs (id INT PRIMARY KEY)",
     "CREATE TABLE gone (id INT PRIMARY KEY)",
     "CREATE VIEW broken AS SELECT id FROM gone",
@@ -163,7 +164,7 @@ def test_copy_equals_secondary_under_write_load_and_limits_are_listed(shop, monk
         found = shop.check(server="", rate_limit=0.01)
     result = found.comparison
     assert (found.problem, found.incomplete, result.differences, result.reason) == ("", "", (), "")
-    assert result.server in (f"{shop.name}-1", f"{shop.name}-2") and (result.tables, result.accounts) == (5, 3)
+    assert result.server in (f"{shop.name}-1", f"{shop.name}-2") and (result.tables, result.accounts) == (6, 3)
     (snapshot,) = map(GtidSet.parse, result.snapshots)
     assert shop.executed() - snapshot, "the source was written to after the snapshot"
     assert result.rows == 502 + sql(shop.scratch, "SELECT COUNT(*) FROM shop.ledger")[0][0]
@@ -171,7 +172,7 @@ def test_copy_equals_secondary_under_write_load_and_limits_are_listed(shop, monk
     rates, amounts = zip(*charged, strict=True)
     assert set(rates) == {10_000} and sum(amounts) == result.bytes > 15_000 and max(amounts) < 10_000
     stated = " ".join(result.expected)
-    for name in ("shop.logs", "`keyless`", "`broken`", "`later`", "`archive`", "'app'@'%'"):
+    for name in ("shop.logs", "`keyless`", "`keyless_counted`", "`broken`", "`later`", "`archive`", "'app'@'%'"):
         assert name in stated
     assert "`gone`" not in stated, "a recovery restores the grant on a dropped table"
 

@@ -52,7 +52,7 @@ DELIMITER ;
 """
 PHPMYADMIN = b"""-- phpMyAdmin SQL Dump
 START TRANSACTION;
-CREATE TABLE IF NOT EXISTS `wp_posts` (`ID` bigint NOT NULL, `parent` bigint, `name` varchar(9)) ENGINE=MyISAM;
+CREATE TABLE IF NOT EXISTS `wp_posts` (`ID` bigint NOT NULL, `parent` bigint, `name` varchar(9)) ENGINE=InnoDB;
 INSERT INTO `wp_posts` (`ID`, `name`) VALUES
 (1, 'it''s');
 ALTER TABLE `wp_posts` ADD PRIMARY KEY (`ID`), ADD KEY `name` (`name`(3));
@@ -183,21 +183,22 @@ def test_dump_is_adapted():
 
 def test_keys_that_follow_the_rows_are_moved_into_create_table():
     _, found = read(PHPMYADMIN)
-    assert [type(action) for action in found] == [Create, Rows, Alter]
+    assert [type(action) for action in found] == [Create, Rows, Alter, Alter]
     assert words(found[0]) == (
-        "CREATE TABLE `wp_posts` (`ID` bigint NOT NULL AUTO_INCREMENT, `parent` bigint, `name` varchar(9), "
-        "PRIMARY KEY (`ID`), KEY `name` (`name`(3))) AUTO_INCREMENT=7 ENGINE=InnoDB"
+        "CREATE TABLE `wp_posts` (`ID` bigint NOT NULL, `parent` bigint, `name` varchar(9), "
+        "PRIMARY KEY (`ID`), KEY `name` (`name`(3))) ENGINE=InnoDB"
     )
+    assert words(found[2]) == "ALTER TABLE `wp_posts` MODIFY `ID` bigint NOT NULL AUTO_INCREMENT, AUTO_INCREMENT=7"
 
 
 @pytest.mark.parametrize(
-    ("column", "key"), [(b"a int", b"my_row_id"), (b"a int AUTO_INCREMENT, KEY (a)", b"my_row_key")]
+    ("column", "key"), [(b"a int", b"(`my_row_id` bigint"), (b"a int AUTO_INCREMENT, KEY (a)", b"(`a`,`my_row_key`)")]
 )
 def test_table_without_a_key_needs_an_invisible_key(column, key):
     data = b"CREATE TABLE t (%b);" % column
     with pytest.raises(Refused, match="line 1: app.t has no primary key"):
         read(data)
-    assert read(data, invisible_key=True)[1][0].sql.startswith(b"CREATE TABLE t (`%b`" % key)
+    assert key in read(data, invisible_key=True)[1][0].sql
 
 
 def test_large_insert_is_split_between_rows(monkeypatch):

@@ -20,7 +20,9 @@ TEMPLATE = "import-sql"
 @click.command("import", epilog="\b\nExample:\n  tiphys import shop.sql.gz -c demo --schema shop --wait")
 @click.argument("file", type=click.Path(exists=True, dir_okay=False, path_type=Path))
 @click.option("-c", "--cluster", "name", metavar="NAME", required=True, help="Cluster to import into.")
-@click.option("--schema", metavar="NAME", help="Schema for the statements before the file's first USE.")
+@click.option(
+    "--schema", metavar="NAME", help="Schema to import into. A file that changes any other schema is refused."
+)
 @click.option("--replace", is_flag=True, help="Replace existing objects, and keep the old tables in another schema.")
 @click.option("--invisible-key", is_flag=True, help="Add an invisible primary key to tables without one.")
 @click.option("--parallel", metavar="NUMBER", help="Number of connections that load rows. [default: 4]")

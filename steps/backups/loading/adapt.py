@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 
+from steps.backups.binlogs.statements.definition import Definition, create_definition
+from steps.backups.binlogs.statements.statement import parse
 from steps.backups.dumps.ddl_reader import blank_quoted, has_auto_increment
 from steps.backups.dumps.metadata import TablePlan
-from steps.clients.mysql.connection import QUOTED_NAME
+from steps.clients.mysql.connection import QUOTED_NAME, quoted
 
 _STORAGE_LOCATION = re.compile(
     r"""(?P<kept>'(?:[^'\\]|''|\\.)*')"""
@@ -15,7 +17,7 @@ _STORAGE_LOCATION = re.compile(
     r"""|\b(?:DATA|INDEX)\s+DIRECTORY\s*=\s*'(?:[^'\\]|''|\\.)*'"""
 )
 _ENGINE = re.compile(r"""(?P<kept>'(?:[^'\\]|''|\\.)*')|(?P<engine>\bENGINE=\w+)| ROW_FORMAT=FIXED\b""")
-_KEY = "  `my_row_key` binary(16) NOT NULL DEFAULT (uuid_to_bin(uuid(),1)) INVISIBLE,\n  PRIMARY KEY (`my_row_key`),\n"
+_UUID_COLUMN = "`my_row_key` binary(16) NOT NULL DEFAULT (uuid_to_bin(uuid(),1)) INVISIBLE"
 
 _VERSION_COMMENT = re.compile(r"/\*!\d{5} (CREATE DEFINER=.*)\*/", re.DOTALL)
 _DATA_ACCESS = re.compile(r"\) RETURNS [^\n]*\n((?:    MODIFIES SQL DATA\n)?)")
@@ -48,9 +50,20 @@ def needs_own_key(table: TablePlan) -> bool:
     return not table.shape.has_key and has_auto_increment(table.ddl)
 
 
+def uuid_key(definition: Definition) -> str:
+    """Return the column and the primary key to put before the columns of a table that has an AUTO_INCREMENT column.
+
+    The key includes that column, because MySQL stores zeros instead of a UUID for an INSERT without a column list.
+    """
+    counter = [quoted(column.written_name) for column in definition.columns if column.auto_increment]
+    return f"  {_UUID_COLUMN},\n  PRIMARY KEY ({','.join([*counter, '`my_row_key`'])}),\n"
+
+
 def with_invisible_key(sql: str) -> str:
-    """Add an invisible UUID primary key to a CREATE TABLE statement. Other statements are returned unchanged."""
-    return re.sub(r"^(CREATE TABLE [^\n]*\(\n)", lambda begin: begin.group() + _KEY, sql)
+    """Add the key from `uuid_key` to a CREATE TABLE statement. Other statements are returned unchanged."""
+    if not (begin := re.match(r"CREATE TABLE [^\n]*\(\n", sql)):
+        return sql
+    return begin.group() + uuid_key(create_definition(parse(sql, "schema")) or Definition()) + sql[begin.end() :]
 
 
 def without_version_comment(sql: str) -> str:

@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS
 from steps.backups.dumps.source import FolderSource
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.load import LOCK_SECONDS
@@ -131,6 +132,7 @@ def _check_file(file: StoredFile, target: Target, request: Request) -> Survey:
     with target.session() as connection:
         accounts = [(str(user), str(host)) for user, host in query(connection, "SELECT user, host FROM mysql.user")]
         ((version, fold_case),) = query(connection, "SELECT VERSION(), @@lower_case_table_names")
+        existing = {str(name) for (name,) in query(connection, "SHOW DATABASES")}.difference(SYSTEM_SCHEMAS)
     major, minor, patch = map(int, re.findall(r"\d+", version)[:3])
     statements = split(decoded(file.chunks("check")))
     number = major * 10000 + minor * 100 + patch
@@ -138,8 +140,25 @@ def _check_file(file: StoredFile, target: Target, request: Request) -> Survey:
     found = survey(statements, schema, request.invisible_key, accounts, None, number, bool(fold_case))
     if found.refusals:
         raise Refused.because(found.refusals)
+    if schema:
+        _check_schema(found, schema.lower() if fold_case else schema, existing)
     log("sql-file-checked", schemas=sorted(found.schemas), statements=found.statements)
     return found
+
+
+def _check_schema(found: Survey, schema: str, existing: set[str]) -> None:
+    """Raise Refused if the import could change a schema other than the one that the user named."""
+    changed = set(found.schemas)
+    if found.enabled_events:
+        # An event starts by itself, and can use the file's other programs and views.
+        changed |= {name for name in existing if name.lower() in found.qualifiers}
+    if others := sorted(changed - {schema}):
+        reason = (
+            f"schema is {schema}, but the file or its events could change {join_names(others)}. To import into "
+            f"{schema}, remove the file's CREATE DATABASE and USE statements and the other schemas' names. To import "
+            "into the schemas that the file names, omit schema (--schema), and add USE if an object has no schema"
+        )
+        raise Refused.because([reason])
 
 
 def _check_existing(connection: Connection, found: Survey, request: Request) -> list[str]:

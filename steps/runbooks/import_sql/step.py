@@ -45,7 +45,12 @@ class ImportOutputs:
 @target_options
 @options.workflow
 @option("--file", required=True, type=KEY, help="Key of the SQL file in the bucket, without s3-prefix.")
-@option("--schema", type=SCHEMA, default=None, help="Schema for the statements before the file's first USE.")
+@option(
+    "--schema",
+    type=SCHEMA,
+    default=None,
+    help="Schema to import into. A file that changes any other schema is refused.",
+)
 @option(
     "--replace",
     type=click.BOOL,

@@ -21,7 +21,9 @@ from steps.core.report.text import counted, join_names
 ON_SOURCE = "on the source"
 MISSING, EXTRA = "is missing in the copy", "exists only in the copy"
 
-_ADDED_KEY = re.compile(r"^  (?:`my_row_(?:id|key)` .*INVISIBLE|PRIMARY KEY \(`my_row_(?:id|key)`\)).*\n", re.MULTILINE)
+_ADDED_KEY = re.compile(
+    r"^  (?:`my_row_(?:id|key)` .*INVISIBLE|PRIMARY KEY \(.*`my_row_(?:id|key)`\)).*\n", re.MULTILINE
+)
 _ENGINE = re.compile(r"^(\) *)ENGINE=\w+(.*?)(?: ROW_FORMAT=FIXED|$)", re.MULTILINE)
 _READ_ONLY = re.compile(r" */\* READ ONLY = 1 \*/")
 _EVENT_STATUS = re.compile(r"( ON COMPLETION (?:NOT )?PRESERVE) (?:ENABLE|DISABLE(?: ON (?:REPLICA|SLAVE))?)")

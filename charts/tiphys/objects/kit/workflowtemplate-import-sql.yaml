@@ -26,7 +26,7 @@ spec:
       - name: file
         description: Key of the SQL file in the bucket, without s3-prefix.
       - name: schema
-        description: Schema for the statements before the file's first USE.
+        description: Schema to import into. A file that changes any other schema is refused.
         value: ''
       - name: replace
         description: Replace existing objects. The old tables are moved to schemas named SCHEMA__before_ID and kept there.

@@ -117,7 +117,10 @@ def _blocking_reason(table: Table, statement: Statement, before: Definition | No
 def _drop_added_key(step: Step, table: Table, statement: Statement) -> Rewrite | None:
     """Make an ALTER TABLE statement that adds a key also drop the invisible primary key that the restore added."""
     definition, body = table.source, statement.body.rest()
-    if not table.added_key or definition is None or not (definition.key or definition.counter):
+    if not table.added_key or definition is None:
+        return None
+    has_two_counters = table.added_key == "my_row_id" and definition.counter
+    if not (definition.key or has_two_counters):
         return None
     first = body.peek()
     drop = f"DROP PRIMARY KEY, DROP COLUMN {quoted(table.added_key)}, "

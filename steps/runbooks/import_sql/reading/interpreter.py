@@ -8,10 +8,12 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
+from itertools import pairwise
 
 from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS
+from steps.clients.mysql.connection import quoted
 from steps.clients.mysql.tokens import Cursor, Name
-from steps.runbooks.import_sql.reading import programs, tables
+from steps.runbooks.import_sql.reading import foreign_keys, programs, tables
 from steps.runbooks.import_sql.reading.model import (
     Action,
     Alter,
@@ -44,6 +46,8 @@ _SKIPPED = {
 """The statements that are never run, by the words with which they begin."""
 _ROCKSDB_PROBE = re.compile(rb"/\*!50(717|112) ((SELECT|SET) .*@rocksdb_|(DEALLOCATE PREPARE|PREPARE|EXECUTE) s\b)")
 """Percona's mysqldump writes these statements into every file."""
+_DISCARDS_DUPLICATES = re.compile(rb"(?i)^(?:INSERT|REPLACE)(?:\s+(?:LOW_PRIORITY|HIGH_PRIORITY|DELAYED|IGNORE)\b)*")
+_EMPTY_ROW = re.compile(rb"\(\s*\)")
 
 
 @dataclass
@@ -54,6 +58,10 @@ class _Table:
         create: The CREATE TABLE statement with the keys that were added later.
         altered: Whether an ALTER TABLE is run, so that later ones cannot be folded into `create`.
         visible: The columns that an INSERT without a column list fills.
+        engine: The engine that the table has in the file, in uppercase.
+        parents: The tables that its foreign keys refer to.
+        generates_ids: Whether a row was inserted in an SQL mode in which AUTO_INCREMENT would replace a 0.
+        unknown_columns_line: The line of the first INSERT without a column list after `altered` was set.
     """
 
     number: int
@@ -65,6 +73,11 @@ class _Table:
     triggers: set[Name] = field(default_factory=set)
     visible: list[str] = field(default_factory=list)
     generated: set[str] = field(default_factory=set)
+    engine: str = "INNODB"
+    parents: list[Name] = field(default_factory=list)
+    generates_ids: bool = False
+    unknown_columns_line: int = 0
+    has_uuid_key: bool = False
 
 
 class Interpreter:
@@ -96,6 +109,9 @@ class Interpreter:
     def finish(self) -> None:
         for name, table in self.tables.items():
             self._require_key(name, table)
+            for parent in dict.fromkeys(table.parents):
+                if parent in self.tables and self.tables[parent].engine != "INNODB":
+                    self.survey.refusals.append(f"line {table.line}: {_ignored_foreign_key(parent)}")
 
     def _read(self, statement: RawStatement) -> list[Action]:
         session, version = self.variables.session, self.options.server_version
@@ -154,11 +170,29 @@ class Interpreter:
         ranges = [(head.end(), len(sql))] if checked else batches(sql, head.end(), session.quoting)
         if generated := self._generated_positions(table, head["columns"]):
             self.survey.adapt("values of generated columns left to the server")
+        table.generates_ids |= "NO_AUTO_VALUE_ON_ZERO" not in session.sql_mode
+        prefix = self._insert_prefix(table, head)
         result: list[Action] = []
         for start, end in ranges if self.second_pass else ():
             rows = with_defaults(sql[start:end], generated, session.quoting) if generated else sql[start:end]
-            result.append(Rows(self.survey.line, session, "table", name, head[0] + rows))
+            result.append(Rows(self.survey.line, session, "table", name, prefix + rows))
         return result
+
+    def _insert_prefix(self, table: _Table, head: re.Match[bytes]) -> bytes:
+        """Return the text before the rows, adapted to the keys that the table does not have at this line."""
+        prefix = head[0]
+        if not (head["columns"] or b"").strip() and not _EMPTY_ROW.match(head.string, head.end()):
+            if table.altered:
+                table.unknown_columns_line = table.unknown_columns_line or self.survey.line
+            elif table.has_uuid_key:
+                # MySQL evaluates the default of the invisible column only if the statement has a column list.
+                columns = Text(", ".join(map(quoted, table.visible)), self.variables.session).encode()
+                prefix = b"%b (%b) VALUES " % (prefix[: head.end("table")], columns)
+        folded_so_far = self.survey.late_clauses.get(table.number, [])
+        if len(folded_so_far) < len(self.first_pass.late_clauses.get(table.number, [])):
+            # A duplicate must fail, as the later ALTER TABLE would.
+            prefix = _DISCARDS_DUPLICATES.sub(b"INSERT", prefix)
+        return prefix
 
     def _generated_positions(self, table: _Table, columns: bytes | None) -> set[int]:
         """Find the generated columns in a row. mariadb-dump writes their values, which MySQL rejects."""
@@ -204,6 +238,8 @@ class Interpreter:
         self.survey.schemas[name.schema] = kind == "schema" or self.survey.schemas.get(name.schema, False)
         if kind != "schema":
             self.survey.objects.setdefault((kind, name), self.survey.line)
+        if kind not in ("schema", "table"):
+            self.survey.qualifiers |= {token.value.lower() for token, dot in pairwise(text.tokens) if dot.word == "."}
         if kind == "table":
             text = self._create_table(name, text, optional or replaces)
         elif kind == "function":
@@ -221,16 +257,23 @@ class Interpreter:
         if edited:
             text = self._after_table_name(str(text))
         table = self.tables[name] = _Table(number, self.survey.line, text.sql, has_key=True)
+        table.engine = foreign_keys.engine(text, self.variables.engine)
+        written = text
         if clauses := self.first_pass.late_clauses.get(number):
             text = tables.with_clauses(text, clauses)
+        if table.engine != "INNODB" and "REFERENCES" in text.words:
+            foreign_keys.replace_with_indexes(text, self.survey)
+            text = self._after_table_name(str(text))
+        table.parents = foreign_keys.parents(text, name, self.options.server_version)
         tables.adapt_create(text, self.survey)
         tables.adapt_constraint_names(text, name, self.constraints, self.survey)
         definition = tables.definition(text)
-        table.has_key = bool(definition.key)
+        table.has_key = bool(tables.definition(written).key if clauses else definition.key)
         table.generated = {column.name for column in definition.columns if column.generated}
         table.visible = tables.visible_columns(text)
         if number in self.first_pass.keyless:
             tables.add_invisible_key(text)
+            table.has_uuid_key = bool(definition.counter)
         return text
 
     def _alter(self, text: Text) -> list[Action]:
@@ -249,16 +292,36 @@ class Interpreter:
         if text.words[text.cursor.at :] in (["DISABLE", "KEYS"], ["ENABLE", "KEYS"]):
             return self._skip("DISABLE KEYS and ENABLE KEYS")
         tables.adapt_alter(text, self.survey)
-        if not table.altered and (clauses := tables.late_clauses(text)):
-            create = tables.with_clauses(self._after_table_name(table.create), clauses)
-            table.create, table.has_key = create.sql, bool(tables.definition(create).key)
-            self.survey.late_clauses.setdefault(table.number, []).extend(clauses)
-            self.survey.adapt("keys and AUTO_INCREMENT moved from ALTER TABLE into CREATE TABLE")
-            return []
+        table.engine = foreign_keys.engine(text, table.engine)
+        table.parents += foreign_keys.parents(text, name, self.options.server_version)
+        if table.parents and table.engine != "INNODB":
+            raise BadFile(_ignored_foreign_key(name))
+        if not table.altered and not table.has_key and (clauses := tables.late_clauses(text)):
+            # The next AUTO_INCREMENT value applies only to later rows, so it is set at this line.
+            next_values = list(filter(tables.NEXT_VALUE.fullmatch, clauses))
+            if definitions := [clause for clause in clauses if clause not in next_values]:
+                self._fold(name, table, definitions)
+            alters = (Text(f"ALTER TABLE {name.sql} {clause}", text.session) for clause in next_values)
+            return [self._action(Alter, kind, name, alter) for alter in alters]
         if not table.has_key and "PRIMARY" in text.words:
             raise BadFile(f"{name} gets its primary key with other changes. Define the key in CREATE TABLE")
         table.altered = True
         return [self._action(Alter, kind, name, text)]
+
+    def _fold(self, name: Name, table: _Table, clauses: list[str]) -> None:
+        """Move clauses into the CREATE TABLE of a table without a key, whose rows a group would reject."""
+        old = self._after_table_name(table.create)
+        new = tables.with_clauses(old, clauses)
+        keeps_zeros = not table.generates_ids and "NO_AUTO_VALUE_ON_ZERO" in self.variables.session.sql_mode
+        modifies = any(clause.upper().startswith("MODIFY") for clause in clauses)
+        if table.has_rows and modifies and not (keeps_zeros and tables.only_adds_counter(old, new)):
+            raise BadFile(
+                f"{name} gets AUTO_INCREMENT after its rows and before it has a primary key, so the rows could get "
+                "other IDs. Define AUTO_INCREMENT in CREATE TABLE"
+            )
+        table.create, table.has_key = new.sql, bool(tables.definition(new).key)
+        self.survey.late_clauses.setdefault(table.number, []).extend(clauses)
+        self.survey.adapt("keys and AUTO_INCREMENT moved from ALTER TABLE into CREATE TABLE")
 
     def _drop(self, text: Text) -> list[Action]:
         kind = _kind(text)
@@ -311,6 +374,11 @@ class Interpreter:
         if self.options.invisible_key and not re.search(r"(?i)\bPARTITION BY\b", table.create):
             self.survey.keyless.add(table.number)
             self.survey.adapt(f"invisible primary key added to {name}")
+            if table.unknown_columns_line and tables.definition(self._after_table_name(table.create)).counter:
+                self.survey.refusals.append(
+                    f"line {table.unknown_columns_line}: the invisible key of {name} gets no value from an INSERT "
+                    "without a column list that follows ALTER TABLE or CREATE INDEX. List the columns in the INSERT"
+                )
         else:
             advice = "" if self.options.invisible_key else ", or ask for generated invisible keys"
             self.survey.refusals.append(
@@ -371,6 +439,13 @@ def _table_name(sql: bytes, session: Session, fold_case: bool) -> Name:
 
 def _is_system(name: Name) -> bool:
     return name.schema.lower() in SYSTEM_SCHEMAS
+
+
+def _ignored_foreign_key(table: Name) -> str:
+    return (
+        f"the engine of {table} does not support foreign keys, so its change to InnoDB would activate one. "
+        f"Remove the foreign key, or use InnoDB for {table} in the file"
+    )
 
 
 def _unsupported(text: Text) -> BadFile:

@@ -144,6 +144,7 @@ class Survey:
         row_bytes: The size of the INSERT statements for each table.
         late_clauses: The ALTER TABLE clauses to fold into each CREATE TABLE, by the number of that statement.
         keyless: The numbers of the CREATE TABLE statements that get an invisible primary key.
+        qualifiers: The names before a period in views and stored programs, in lowercase. Each could be a schema.
     """
 
     options: Options
@@ -159,6 +160,7 @@ class Survey:
     keyless: set[int] = field(default_factory=set)
     line: int = 0
     """The line of the statement that is being read."""
+    qualifiers: set[str] = field(default_factory=set)
 
     def adapt(self, text: str) -> None:
         self.adaptations.setdefault(text, Note(text, self.line)).count += 1

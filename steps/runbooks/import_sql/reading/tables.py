@@ -7,6 +7,7 @@ from itertools import pairwise
 
 from steps.backups.binlogs.statements.definition import Definition, create_definition
 from steps.backups.binlogs.statements.statement import parse
+from steps.backups.loading.adapt import uuid_key
 from steps.clients.mysql.tokens import ANSI_QUOTES, Cursor, Name
 from steps.runbooks.import_sql.reading.model import BadFile, Survey
 from steps.runbooks.import_sql.reading.text import Text
@@ -18,8 +19,8 @@ _NOT_A_COLUMN = (*_KEYS, "CONSTRAINT", "FOREIGN", "CHECK")
 _MARIADB_TYPES = ("UUID", "INET4", "INET6")
 _CURRENT_TIME = ("CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP")
 _UCA1400 = re.compile(r"(?:(\w+?)_)?uca1400\w*_(a[is])_(c[is])", re.IGNORECASE)
+NEXT_VALUE = re.compile(r"AUTO_INCREMENT\b[\s=]*\d+", re.IGNORECASE)
 _COUNTER_KEY = "`my_row_id` bigint unsigned NOT NULL AUTO_INCREMENT INVISIBLE PRIMARY KEY, "
-_UUID_KEY = "`my_row_key` binary(16) NOT NULL DEFAULT (uuid_to_bin(uuid(),1)) INVISIBLE PRIMARY KEY, "
 
 
 def supported_collation(name: str, survey: Survey) -> str:
@@ -132,8 +133,12 @@ def late_clauses(text: Text) -> list[str]:
     for clause in text.cursor.rest().split():
         words = [token.word for token in clause.tokens] + [""] * 4
         adds_key = words[0] == "ADD" and (words[1] in _KEYS or (words[1] == "CONSTRAINT" and words[3] in _KEYS))
-        sets_counter = words[0] in ("MODIFY", "AUTO_INCREMENT") and "AUTO_INCREMENT" in words
-        if not (adds_key or sets_counter) or "FIRST" in words or "AFTER" in words:
+        adds_counter = words[0] == "MODIFY" and "AUTO_INCREMENT" in words
+        if (
+            not (adds_key or adds_counter or NEXT_VALUE.fullmatch(text.of(clause)))
+            or "FIRST" in words
+            or "AFTER" in words
+        ):
             return []
         clauses.append(text.of(clause))
     return clauses
@@ -185,5 +190,12 @@ def visible_columns(create: Text) -> list[str]:
 
 
 def add_invisible_key(create: Text) -> None:
-    """Add the key that MySQL would generate, or a UUID if the table already has an AUTO_INCREMENT column."""
-    create.insert(create.cursor.peek().end, _UUID_KEY if definition(create).counter else _COUNTER_KEY)
+    """Add the key that MySQL would generate, or one with a UUID if the table already has an AUTO_INCREMENT column."""
+    found = definition(create)
+    create.insert(create.cursor.peek().end, uuid_key(found) if found.counter else _COUNTER_KEY)
+
+
+def only_adds_counter(before: Text, after: Text) -> bool:
+    """Return whether the AUTO_INCREMENT column of `after` has the same type in `before`, and is NOT NULL there."""
+    pairs = zip(definition(before).columns, definition(after).columns, strict=True)
+    return all(not old.nullable and old.storage == new.storage for old, new in pairs if new.auto_increment)

@@ -28,6 +28,7 @@ class Variables:
     def __init__(self, survey: Survey) -> None:
         self.survey = survey
         self.session = Session()
+        self.engine = "InnoDB"
         self._saved: dict[str, str | None] = {}
 
     def assign(self, text: Text) -> None:
@@ -49,6 +50,8 @@ class Variables:
             value = self._value(part, name)
             if name == "@saved_cs_client" and not self._saved.keys() & {name, "@old_sql_mode"}:
                 self._assume_dump_header()
+            if name == "default_storage_engine":
+                self.engine = value or "InnoDB"
             if name.startswith("@"):
                 self._saved[name] = value
             elif name in _TRACKED:
