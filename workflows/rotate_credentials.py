@@ -13,8 +13,9 @@ DESCRIPTION = """\
 Changes the passwords of root, the operator and the Routers in MySQL and in their Secrets. MySQL accepts the old and the
 new password during the change. Rotating `router` restarts the Routers one at a time, which closes their connections.
 
-Root's old password works until a second run with `discard-old`. If another tool manages the root Secret, change the
-password there first, and this runbook applies it to MySQL. All members must be ONLINE. `dry-run` only shows the plan.
+Root's old password works until a second run with `discard-old`. If a Secret and MySQL disagree about a password, the
+run is refused unless `trust` names one side. If another tool manages the root Secret, change the password there first,
+and set `trust` to `secret`. All members must be ONLINE. `dry-run` only shows the plan.
 """
 
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import random
+import re
 import time
 from collections.abc import Iterator
 from contextlib import suppress
@@ -97,6 +99,21 @@ def test_clients_and_archiver_continue_and_recoveries_keep_their_own_passwords(p
     with connect(platform, CLUSTER) as connection:
         assert query(connection, f"TABLE {recovered.outputs['schema']}.orders") == [(1,), (2,), (3,)]
     assert platform.succeeds("verify-backup", cluster=CLUSTER, compare="source").outputs["verdict"] == "PASS"
+
+
+def test_printed_command_replaces_a_leaked_router_password(platform: Platform, shop: Shop) -> None:
+    leaked = login(platform, "router")
+    with connect(platform, CLUSTER) as connection:
+        query(connection, "ALTER USER %s@'%' IDENTIFIED BY 'Emergency-1'", [leaked.user])
+    refused = platform.run("rotate-credentials", cluster=CLUSTER, accounts="router")
+    assert refused.phase == "Failed" and login(platform, "router") == leaked
+    trust_server, _ = re.findall(r"`tiphys (submit [^`]*)`", refused.outputs["summary"])
+    submitted = platform.tiphys(*trust_server.split(), "-o", "json")
+    done = platform.ended(json.loads(submitted.stdout)["metadata"]["name"])
+    assert done.phase == "Succeeded", platform.logs(done)
+    print(refused.outputs["summary"], done.outputs["summary"], sep="\n")
+    for address in addresses(platform):
+        assert accepts(address, login(platform, "router")) and not accepts(address, leaked)
 
 
 def has_logged(platform: Platform, pod: str, text: str) -> bool:

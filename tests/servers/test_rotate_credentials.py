@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -80,6 +81,133 @@ def login(kube: Kube, account: str) -> Credentials:
 
 def accepted_by(credentials: Credentials) -> int:
     return sum(accepts(address, credentials) for address in THREE)
+
+
+def commands_in(text: object) -> list[str]:
+    return re.findall(r"tiphys submit [^`\n]*", str(text))
+
+
+def follow(command: str, **options: Any) -> Any:
+    """Run a printed command with exactly its parameters."""
+    prefix = "tiphys submit rotate-credentials -n tiphys -p cluster=demo -p "
+    assert command.startswith(prefix)
+    pairs = (each.split("=") for each in command.removeprefix(prefix).split(" -p "))
+    return rotate(**{name.replace("-", "_"): value == "true" or value for name, value in pairs}, **options)
+
+
+def ways(kube: Kube, account: str) -> dict[str, str]:
+    """Assert that a run is refused and changes nothing, and return the offered commands by the side that they trust."""
+
+    def state() -> object:
+        with session(THREE[0], SERVER_PORT, ROOT) as connection:
+            return kube.all("secrets"), query(connection, "SELECT @@gtid_executed")
+
+    before = state()
+    with pytest.raises(Refused, match="disagree about the password") as refused:
+        rotate(account)
+    assert state() == before
+    return {found[1] if (found := re.search(r"trust=(\w+)", each)) else "": each for each in commands_in(refused.value)}
+
+
+def alter_user(group: list[Server], user: str, clause: str = "") -> Credentials:
+    """Change a password as an administrator does after a leak."""
+    with session(THREE[0], SERVER_PORT, ROOT) as connection:
+        for account in HOSTS:
+            if account[0] == user:
+                query(connection, f"ALTER USER %s@%s IDENTIFIED BY 'Emergency-1' {clause}", account)
+    sync(group)
+    return Credentials(user, "Emergency-1")
+
+
+def interrupt(monkeypatch: pytest.MonkeyPatch, function: str, run_step: Callable[[], object]) -> None:
+    """Kill a run just after its first call of `store_pending` or `_alter`."""
+    module = step if function == "store_pending" else servers
+    change = getattr(module, function)
+
+    def change_and_die(*arguments: Any) -> None:
+        change(*arguments)
+        raise Killed
+
+    with monkeypatch.context() as patch, pytest.raises(Killed):
+        patch.setattr(module, function, change_and_die)
+        run_step()
+
+
+@pytest.mark.parametrize("clause", ["", "RETAIN CURRENT PASSWORD"])
+@pytest.mark.parametrize("account", ACCOUNTS)
+def test_trusting_the_server_never_restores_a_leaked_password(kube, group, account, clause):
+    leaked = login(kube, account)
+    emergency = alter_user(group, leaked.user, clause)
+    done = follow(ways(kube, account)["server"])
+    assert accepted_by(leaked) == 0 and accepted_by(login(kube, account)) == 3
+    if account == "root":
+        assert accepted_by(emergency) == 3
+        follow(done.next_command)
+    assert accepted_by(leaked) == accepted_by(emergency) == 0 and accepted_by(login(kube, account)) == 3
+
+
+@pytest.mark.parametrize("account", ACCOUNTS)
+def test_trusting_the_secret_does_not_call_its_password_new(kube, group, account):
+    kept = login(kube, account)
+    other = alter_user(group, kept.user)
+    command = ways(kube, account)["secret"]
+    assert "new" not in follow(command, dry_run=True).summary
+    done = follow(command, workflow="same")
+    assert "new" not in done.summary + follow(command, workflow="same").summary
+    if account == "root":
+        follow(done.next_command)
+    assert login(kube, account) == kept and (accepted_by(kept), accepted_by(other)) == (3, 0)
+
+
+def test_old_password_is_discarded_before_either_way(kube, group):
+    rotate("root")
+    leaked = login(kube, "root")
+    alter_user(group, leaked.user)
+    offered = ways(kube, "root")
+    assert list(offered) == ["", "server", "secret"]
+    follow(offered[""])
+    follow(offered["server"])
+    assert accepted_by(leaked) == 0 and accepted_by(login(kube, "root")) == 3
+
+
+@pytest.mark.parametrize("function", ["store_pending", "_alter"])
+@pytest.mark.parametrize("account", ACCOUNTS)
+def test_interrupted_rotation_resumes_without_a_question(kube, monkeypatch, account, function):
+    old = login(kube, account)
+    interrupt(monkeypatch, function, lambda: rotate(account, "killed"))
+    rotate(account, "killed")
+    assert login(kube, account) != old and accepted_by(login(kube, account)) == 3
+
+
+@pytest.mark.parametrize("function", ["store_pending", "_alter"])
+def test_interrupted_choice_resumes_although_only_the_operator_can_log_in(kube, group, monkeypatch, function):
+    leaked = login(kube, "operator")
+    alter_user(group, leaked.user, "RETAIN CURRENT PASSWORD")
+    alter_user(group, login(kube, "root").user)
+    command = ways(kube, "operator")["server"]
+    interrupt(monkeypatch, function, lambda: follow(command, workflow="killed"))
+    follow(command, workflow="killed")
+    assert accepted_by(leaked) == 0 and accepted_by(login(kube, "operator")) == 3
+
+
+@pytest.mark.parametrize("account", ACCOUNTS)
+def test_pending_password_that_was_replaced_is_not_restored(kube, group, monkeypatch, account):
+    interrupt(monkeypatch, "_alter", lambda: rotate(account, "killed"))
+    secret = read_secret(kube, kube.cluster("demo"), account)
+    alter_user(group, secret.user)
+    kube.patch_cluster("demo", {"metadata": {"annotations": dict.fromkeys(kube.cluster("demo").annotations)}})
+    follow(ways(kube, account)["server"])
+    assert accepted_by(Credentials(secret.user, secret.pending)) == 0
+    assert accepted_by(Credentials(secret.user, secret.password)) == 0 and accepted_by(login(kube, account)) == 3
+
+
+def test_refusal_names_the_secret_to_correct_if_no_login_works(kube, group, fast_clock):
+    for account in ("root", "operator"):
+        alter_user(group, login(kube, account).user)
+    with pytest.raises(Refused, match="as rootPassword in Secret demo-secret"):
+        rotate("operator")
+    kube.patch("secrets", "demo-secret", {"data": {"rootPassword": "RW1lcmdlbmN5LTE="}})
+    assert list(ways(kube, "operator")) == ["server", "secret"]
 
 
 def test_no_login_fails_and_no_password_is_shown(
@@ -162,11 +290,13 @@ def test_secret_keeps_the_old_password_while_a_member_lags(kube: Kube, group: li
 def test_managed_secret_is_applied_but_never_written(kube: Kube) -> None:
     old = login(kube, "root")
     kube.annotate("secrets", "demo-secret", {"meta.helm.sh/release-name": "db"})
-    with pytest.raises(Refused, match=r"Helm \(release db\) manages Secret demo-secret"):
+    with pytest.raises(Refused, match=r"Helm \(release db\) manages Secret demo-secret") as refused:
         rotate("operator,root")
     assert login(kube, "operator").password == FIRST
     edited = kube.patch("secrets", "demo-secret", {"data": {"rootPassword": "c2Vjb25k"}})
-    rotate("root")
+    (apply,) = commands_in(refused.value)
+    assert ways(kube, "root") == {"secret": apply}
+    assert "new" not in follow(apply).summary
     assert accepted_by(Credentials(old.user, "second")) == accepted_by(old) == 3
     assert kube.get("secrets", "demo-secret") == edited
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -36,12 +37,14 @@ def rotation(account: str, current: str, old: str = "", **secret: Any) -> Rotati
         (rotation("root", "secret", "old"), Action.GENERATE, "accounts=root -p discard-old=true"),
         (rotation("root", "secret", "old", rotated_by="run"), Action.FINISH, ""),
         (rotation("root", "new", "secret", pending="new"), Action.RESUME, ""),
-        (rotation("root", "secret", "old", pending="new"), Action.RESUME, "still has an old password"),
+        (rotation("root", "secret", "old", pending="new"), Action.GENERATE, "still has an old password"),
         (rotation("root", "secret", owner="Helm"), Action.GENERATE, "Helm manages Secret s"),
         (rotation("root", "secret", immutable=True), Action.GENERATE, "is immutable"),
-        (rotation("root", "other", owner="Helm"), Action.APPLY, ""),
-        (rotation("root", "other", "secret", owner="Helm"), Action.APPLY, ""),
-        (rotation("root", "other", "old", owner="Helm"), Action.APPLY, "still has an old password"),
+        (rotation("root", "other", owner="Helm"), Action.UNDECIDED, "set that password at the Secret's source"),
+        (rotation("root", "other", "secret"), Action.UNDECIDED, "disagree"),
+        (rotation("root", "other", "secret", pending="new"), Action.UNDECIDED, "disagree"),
+        (rotation("router", "new", "unknown", pending="new"), Action.UNDECIDED, "disagree"),
+        (rotation("operator", "other", rotated_by="run"), Action.UNDECIDED, "disagree"),
         (rotation("router", "secret", "old"), Action.FINISH, ""),
         (rotation("root", "secret", "old"), Action.DISCARD, ""),
         (rotation("root", "other", "old"), Action.DISCARD, ""),
@@ -55,6 +58,38 @@ def test_action_and_refusal_follow_from_the_secret_and_the_hashes(
     assert choose_action(facts, "run", discard_old=action is Action.DISCARD) is action
     reasons = refusals(facts, action, "tiphys")
     assert len(reasons) == bool(refusal) and refusal in "".join(reasons)
+
+
+@pytest.mark.parametrize(
+    ("facts", "trust", "action", "refusal"),
+    [
+        (rotation("root", "other", owner="Helm"), "secret", Action.APPLY, ""),
+        (rotation("root", "other", "secret", owner="Helm"), "secret", Action.APPLY, ""),
+        (rotation("root", "other", "old", owner="Helm"), "secret", Action.APPLY, "still has an old password"),
+        (rotation("root", "other", owner="Helm"), "server", Action.GENERATE, "Helm manages"),
+        (rotation("router", "other", "old"), "server", Action.GENERATE, ""),
+        (rotation("root", "other", pending="new"), "server", Action.GENERATE, ""),
+        (replace(rotation("root", "other", pending="new"), is_pending_elsewhere=True), "server", Action.RESUME, ""),
+        (replace(rotation("root", "secret", pending="new"), sharing=["other"]), "neither", Action.RESUME, ""),
+        (rotation("root", "secret"), "secret", Action.GENERATE, ""),
+    ],
+)
+def test_trust_decides_only_a_disagreement(facts, trust, action, refusal):
+    assert choose_action(facts, "run", False, trust) is action
+    reasons = refusals(facts, action, "tiphys")
+    assert len(reasons) == bool(refusal) and refusal in "".join(reasons)
+
+
+def test_finishing_does_not_overwrite_the_password_of_another_host():
+    facts = rotation("router", "secret", "old")
+    changed = replace(facts.stored[0], host="10.0.0.1", current=hash_like(NATIVE, "other"))
+    assert choose_action(replace(facts, stored=[*facts.stored, changed]), "run", False) is Action.UNDECIDED
+
+
+@pytest.mark.parametrize(("routers", "count"), [(1, 2), (2, 0)])
+def test_offered_commands_allow_the_outage_of_a_single_router(routers, count):
+    (reason,) = refusals(rotation("router", "other"), Action.UNDECIDED, "tiphys", routers)
+    assert reason.count("-p allow-outage=true`") == count
 
 
 def test_accounts_are_accepted_as_people_type_them() -> None:

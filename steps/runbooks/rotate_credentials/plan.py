@@ -11,6 +11,8 @@ from steps.core.errors import BadParameters
 from steps.runbooks.rotate_credentials.secret import ACCOUNTS, ROOT, ROUTER, AccountSecret
 
 NAME = "rotate-credentials"
+NEITHER, SECRET, SERVER = "neither", "secret", "server"
+"""The values of the `trust` parameter."""
 
 
 @dataclass(frozen=True)
@@ -33,11 +35,13 @@ class Action(Enum):
     RESUME = auto()
     """Set the pending password of an earlier run."""
     APPLY = auto()
-    """Set the Secret's password, which was changed outside MySQL."""
+    """Set the Secret's password, as `trust=secret` requests."""
     FINISH = auto()
     """Do what is left after MySQL and the Secret have the new password."""
     DISCARD = auto()
     """Discard the old password, as `discard-old` requests."""
+    UNDECIDED = auto()
+    """Refuse, because the Secret and MySQL disagree and only a person knows which is right."""
 
 
 @dataclass(frozen=True)
@@ -47,18 +51,34 @@ class Rotation:
     Attributes:
         stored: The account's hosts on the primary.
         sharing: The other clusters that use the same Secret.
+        is_pending_elsewhere: Whether one of those clusters has the Secret's pending password.
     """
 
     cluster: str
     secret: AccountSecret
     stored: Sequence[StoredAccount]
     sharing: Sequence[str] = ()
+    is_pending_elsewhere: bool = False
 
     @property
     def is_in_sync(self) -> bool:
         """Whether the Secret has the primary password of the host that it names, or of all hosts if that has none."""
         named = [each for each in self.stored if each.host == self.secret.host] or self.stored
         return all(matches(each.current, self.secret.password) for each in named)
+
+    @property
+    def is_secret_old(self) -> bool:
+        """Whether the Secret has the secondary password of a host."""
+        return any(matches(each.old, self.secret.password) for each in self.stored)
+
+    @property
+    def may_discard(self) -> bool:
+        """Whether the cluster's own clients can do without the secondary password."""
+        return not self.is_secret_old and (self.secret.account == ROOT or self.is_in_sync)
+
+    def has_everywhere(self, password: str) -> bool:
+        """Return whether `password` is the primary password of all hosts."""
+        return bool(password) and all(matches(each.current, password) for each in self.stored)
 
     @property
     def has_old(self) -> bool:
@@ -77,27 +97,43 @@ def parse_accounts(text: str) -> list[str]:
     return [account for account in ACCOUNTS if account in names]
 
 
-def command(cluster: str, namespace: str, account: str, *, discard: bool = False) -> str:
+def command(cluster: str, namespace: str, account: str, *, discard: bool = False, trust: str = NEITHER) -> str:
     """Return the command that rotates an account's password, or that discards the old one."""
     line = f"tiphys submit {NAME} -n {namespace} -p cluster={cluster} -p accounts={account}"
+    if trust != NEITHER:
+        line += f" -p trust={trust}"
     return f"{line} -p discard-old=true" if discard else line
 
 
-def choose_action(rotation: Rotation, workflow: str, discard_old: bool) -> Action:
-    secret = rotation.secret
+def choose_action(rotation: Rotation, workflow: str, discard_old: bool, trust: str = NEITHER) -> Action:
     if discard_old:
         return Action.DISCARD
-    if secret.pending:
+    action = _action_without_trust(rotation, workflow)
+    if action is not Action.UNDECIDED or trust == NEITHER:
+        return action
+    if trust == SECRET:
+        return Action.APPLY
+    # A pending password that no cluster has may have been replaced because it leaked.
+    is_pending_in_use = rotation.has_everywhere(rotation.secret.pending) or rotation.is_pending_elsewhere
+    return Action.RESUME if is_pending_in_use else Action.GENERATE
+
+
+def _action_without_trust(rotation: Rotation, workflow: str) -> Action:
+    secret = rotation.secret
+    if rotation.has_everywhere(secret.pending) and (rotation.is_secret_old or rotation.is_in_sync):
         return Action.RESUME
     if not rotation.is_in_sync:
-        return Action.APPLY
+        return Action.UNDECIDED
+    if secret.pending:
+        # MySQL does not have this password, so a new one can replace it unless another cluster may have it.
+        return Action.RESUME if rotation.sharing else Action.GENERATE
     # Root's old password stays until it is discarded. Any other account has one only after an interrupted run.
     if secret.rotated_by == workflow or (rotation.has_old and (secret.account != ROOT or not secret.is_writable)):
-        return Action.FINISH
+        return Action.FINISH if rotation.has_everywhere(secret.password) else Action.UNDECIDED
     return Action.GENERATE
 
 
-def refusals(rotation: Rotation, action: Action, namespace: str) -> list[str]:
+def refusals(rotation: Rotation, action: Action, namespace: str, routers: int = 0) -> list[str]:
     """Return the reasons why the action would fail or lock a client out."""
     secret = rotation.secret
     if not rotation.stored:
@@ -105,8 +141,7 @@ def refusals(rotation: Rotation, action: Action, namespace: str) -> list[str]:
     if other := [f"{each} uses {each.plugin}" for each in rotation.stored if not is_supported(each.current)]:
         return [f"{', '.join(other)}; change the authentication plugin to caching_sha2_password"]
     if action is Action.DISCARD:
-        is_old = any(matches(each.old, secret.password) for each in rotation.stored)
-        if is_old or (secret.account != ROOT and not rotation.is_in_sync):
+        if not rotation.may_discard:
             return [
                 f"Secret {secret.name} does not have the newest password of {secret.user}; finish the rotation "
                 f"without discard-old on {', '.join([rotation.cluster, *rotation.sharing])}"
@@ -115,22 +150,46 @@ def refusals(rotation: Rotation, action: Action, namespace: str) -> list[str]:
     if action is Action.GENERATE and not secret.is_writable:
         cause = f"{secret.owner} manages Secret {secret.name}" if secret.owner else f"Secret {secret.name} is immutable"
         return [
-            f"{cause}; set a new password at the Secret's source, wait until the Secret has it, and run this "
-            f"runbook again to apply it to MySQL, or remove {secret.account} from accounts"
+            f"{cause}; remove {secret.account} from accounts, or set a new password at the Secret's source, wait until "
+            f"the Secret has it, and run `{command(rotation.cluster, namespace, secret.account, trust=SECRET)}`"
         ]
-    if _would_push_out(rotation, action):
-        return [
+    reasons = []
+    if rotation.may_discard and _would_push_out(rotation, action):
+        reasons.append(
             f"{secret.user} still has an old password, which another rotation would remove; if no application uses "
-            f"it, first run: {command(rotation.cluster, namespace, secret.account, discard=True)}"
-        ]
-    return []
+            f"it, first run `{command(rotation.cluster, namespace, secret.account, discard=True)}`"
+        )
+    if action is Action.UNDECIDED:
+        reasons.append(_describe_choice(rotation, namespace, routers))
+    return reasons
+
+
+def _describe_choice(rotation: Rotation, namespace: str, routers: int) -> str:
+    """Return both ways to end a disagreement. The first cannot restore a leaked password."""
+    secret = rotation.secret
+    outage = " -p allow-outage=true" if secret.account == ROUTER and routers == 1 else ""
+
+    def run(trust: str) -> str:
+        return f"run `{command(rotation.cluster, namespace, secret.account, trust=trust)}{outage}`"
+
+    if secret.is_writable:
+        keep_server = f"{run(SERVER)}, which sets a new password in both, so that the Secret's present one is rejected"
+    else:
+        keep_server = "set that password at the Secret's source"
+    until = "until you discard it" if secret.account == ROOT else "only until the end of that run"
+    return (
+        f"Secret {secret.name} and MySQL disagree about the password of {rotation.names}. If the password was changed "
+        f"in MySQL, for example after a leak, {keep_server}. If it was changed in the Secret, {run(SECRET)}, which "
+        f"makes the Secret's password work, even if it has leaked. After a run with trust, MySQL's present password "
+        f"works {until}"
+    )
 
 
 def _would_push_out(rotation: Rotation, action: Action) -> bool:
     """Return whether RETAIN CURRENT PASSWORD would remove a secondary password. MySQL keeps only one."""
-    if action is Action.GENERATE:
+    if action in (Action.GENERATE, Action.UNDECIDED):
         return rotation.has_old
-    new = rotation.secret.pending or rotation.secret.password
+    new = rotation.secret.pending if action is Action.RESUME else rotation.secret.password
     return any(each.old and not matches(each.current, new) and not matches(each.old, new) for each in rotation.stored)
 
 
@@ -143,7 +202,7 @@ def describe(rotation: Rotation, action: Action, routers: int) -> str:
         Action.GENERATE: ["add a new password", f"store it in Secret {secret.name}"],
         Action.RESUME: ["add the pending password of an earlier run", f"store it in Secret {secret.name}"],
         Action.APPLY: [f"add the password that Secret {secret.name} already has"],
-        Action.FINISH: [f"keep the new password in Secret {secret.name}"],
+        Action.FINISH: [f"keep the password in Secret {secret.name}"],
         Action.DISCARD: [],
     }[action]
     if rotation.sharing and action in (Action.GENERATE, Action.RESUME):
@@ -152,5 +211,6 @@ def describe(rotation: Rotation, action: Action, routers: int) -> str:
         how = "the only Router" if routers == 1 else f"{routers} Routers one at a time"
         steps.append(f"restart {how} (open connections are closed)")
     keeps_old = secret.account == ROOT and action is not Action.DISCARD
-    steps.append(f"{'keep' if keeps_old else 'discard'} the old password")
+    previous = "MySQL's present password" if action is Action.APPLY else "the old password"
+    steps.append(f"{'keep' if keeps_old else 'discard'} {previous}")
     return f"{rotation.names}: {', '.join(steps)}."

@@ -41,7 +41,7 @@ def restart_routers(
         else:
             return
         if missing and missing != logged:
-            log("condition-unmet", goal="every Router works with the new password", missing=missing)
+            log("condition-unmet", goal="every Router works with the Secret's password", missing=missing)
         logged = missing or logged
     raise TimedOut(
         f"The Routers were not replaced within {attempts.elapsed:.0f} s: {logged}. MySQL accepts both of their "

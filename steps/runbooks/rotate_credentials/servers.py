@@ -31,17 +31,19 @@ class Servers:
 
     Attributes:
         login: The operator's account, which also works if the root Secret was changed before MySQL. If no server
-            accepts that account, root is used.
+            accepts that account, root is used. A pending password is tried after the Secret's current one.
         seconds: Timeout for all servers to apply a change.
     """
 
     def __init__(self, kube: Kube, cluster: Cluster, seconds: float) -> None:
         self._kube, self._cluster, self.seconds = kube, cluster, seconds
+        self._previous_login: Credentials | None = None
         for account in (OPERATOR, ROOT):
             secret = read_secret(kube, cluster, account)
-            self.login = Credentials(secret.user, secret.password, trust_for(kube, cluster))
-            if read_views(self.addresses(), self.login)[0]:
-                break
+            for password in filter(None, (secret.password, secret.pending)):
+                self.login = Credentials(secret.user, password, trust_for(kube, cluster))
+                if read_views(self.addresses(), self.login)[0]:
+                    return
 
     def addresses(self) -> dict[str, str]:
         return server_addresses(pods_with_accounts(self._kube, self._cluster.name))
@@ -52,8 +54,13 @@ class Servers:
         for pod, address in self.addresses().items():
             if not address:
                 raise Temporary(f"{pod} has no address yet")
-            with session(address, SERVER_PORT, self.login, what=pod) as connection:
-                found[pod] = _read(connection, user)
+            try:
+                found[pod] = _read_as(self.login, pod, address, user)
+            except StepError:
+                if self._previous_login is None:
+                    raise
+                # This server may not have applied the change of the login's password yet.
+                found[pod] = _read_as(self._previous_login, pod, address, user)
         return found
 
     def add_password(self, user: str, password: str) -> None:
@@ -62,8 +69,6 @@ class Servers:
         Hosts that already have it are skipped, because a second RETAIN would remove their old password.
         """
         self._set(user, password, " RETAIN CURRENT PASSWORD")
-        if user == self.login.user:
-            self.login = replace(self.login, password=password)
         log("password-added", user=user)
 
     def replace_password(self, user: str, password: str) -> None:
@@ -89,6 +94,9 @@ class Servers:
             outdated = [each for each in _read(connection, user) if not matches(each.current, password)]
             accounts = [(user, each.host, each.plugin, hash_like(each.current, password)) for each in outdated]
             _alter(connection, f"%s@%s IDENTIFIED WITH %s AS %s{retain}", accounts)
+        if user == self.login.user:
+            self._previous_login = self.login
+            self.login = replace(self.login, password=password)
         self._wait(user, lambda account: matches(account.current, password))
 
     def _wait(self, user: str, condition: Callable[[StoredAccount], bool]) -> None:
@@ -101,9 +109,14 @@ class Servers:
                 log("condition-unmet", goal=f"every server has applied the change of {user}", missing=", ".join(pods))
                 logged = pods
         raise TimedOut(
-            f"{', '.join(pods)} did not apply the change of {user} within {self.seconds:.0f} s. The password in the "
-            "Secret still works. Run check-cluster, then run this runbook again. It resumes where it stopped."
+            f"{', '.join(pods)} did not apply the change of {user} within {self.seconds:.0f} s. Run check-cluster, "
+            "then run this runbook again with the same parameters. It resumes where it stopped."
         )
+
+
+def _read_as(login: Credentials, pod: str, address: str, user: str) -> list[StoredAccount]:
+    with session(address, SERVER_PORT, login, what=pod) as connection:
+        return _read(connection, user)
 
 
 def _read(connection: Connection, user: str) -> list[StoredAccount]:
@@ -124,6 +137,6 @@ def _alter(connection: Connection, clause: str, accounts: Sequence[Sequence[str]
             raise
         # Omit the server's message, because it can quote the statement.
         raise StepError(
-            f"MySQL rejected ALTER USER for {accounts[0][0]} with error {error.errno}. The password in the Secret "
-            f"still works. Look up the error with `perror {error.errno}`, then run this runbook again."
+            f"MySQL rejected ALTER USER for {accounts[0][0]} with error {error.errno}, and did not change it. "
+            f"Look up the error with `perror {error.errno}`, then run this runbook again."
         ) from None

@@ -26,7 +26,7 @@ from steps.core.parameters import Text
 from steps.core.polling import now, poll
 from steps.core.report.text import DRY_RUN
 from steps.runbooks.rotate_credentials import plan
-from steps.runbooks.rotate_credentials.plan import NAME, Action, Rotation
+from steps.runbooks.rotate_credentials.plan import NAME, NEITHER, SECRET, SERVER, Action, Rotation
 from steps.runbooks.rotate_credentials.routers import restart_routers, router_problem
 from steps.runbooks.rotate_credentials.secret import OPERATOR, ROOT, ROUTER, publish, read_secret, store_pending
 from steps.runbooks.rotate_credentials.servers import Servers
@@ -75,6 +75,13 @@ class RotateCredentialsOutputs:
     help="Timeout in seconds for the servers to apply a change, and for each Router to restart.",
 )
 @dry_run_option
+@option(
+    "--trust",
+    type=click.Choice([NEITHER, SECRET, SERVER]),
+    default=NEITHER,
+    help="Side to trust if a Secret and MySQL disagree about a password. With `neither`, the run is refused. With "
+    "`server`, both get a new password. With `secret`, MySQL gets the Secret's password, even if it has leaked.",
+)
 def rotate_credentials(
     namespace: str,
     cluster: str,
@@ -84,6 +91,7 @@ def rotate_credentials(
     allow_outage: bool,
     timeout_seconds: int,
     dry_run: bool,
+    trust: str = NEITHER,
 ) -> RotateCredentialsOutputs:
     """Change the passwords of root, the operator and the Routers. MySQL accepts both passwords during the change."""
     selected = plan.parse_accounts(accounts)
@@ -99,10 +107,11 @@ def rotate_credentials(
     actions: list[tuple[Rotation, Action]] = []
     for account in [] if reasons else selected:
         rotation, differences = _survey(kube, snapshot, servers, account)
-        action = plan.choose_action(rotation, workflow, discard_old)
-        reasons += differences or plan.refusals(rotation, action, namespace)
+        action = plan.choose_action(rotation, workflow, discard_old, trust)
+        reasons += differences or plan.refusals(rotation, action, namespace, resource.router_count)
         if account == ROUTER and (rotation.has_old or action is not Action.DISCARD):
-            reasons += _router_refusals(snapshot, servers, action, allow_outage)
+            must_work = action is Action.GENERATE and rotation.is_in_sync
+            reasons += _router_refusals(snapshot, servers, must_work, allow_outage)
         actions.append((rotation, action))
     if reasons:
         refusal = f"{DRY_RUN_REFUSED if dry_run else 'refused:'} {'; '.join(reasons)}"
@@ -125,6 +134,12 @@ def _members_missing(snapshot: ClusterSnapshot) -> str:
 
 def _cluster_refusals(snapshot: ClusterSnapshot) -> list[str]:
     name = snapshot.cluster.name
+    is_rejected = any("Access denied" in error for error in snapshot.topology.unreachable.values())
+    if is_rejected and not snapshot.topology.views:
+        return [
+            "MySQL rejects the passwords in the Secrets of both root and the operator; store the password that MySQL "
+            f"has for root as rootPassword in Secret {snapshot.cluster.root_secret}, then run this runbook again"
+        ]
     if missing := _members_missing(snapshot):
         errors = "".join(f"; {pod}: {error}" for pod, error in snapshot.topology.unreachable.items())
         return [
@@ -139,14 +154,14 @@ def _cluster_refusals(snapshot: ClusterSnapshot) -> list[str]:
     return snapshot.pending.reasons()
 
 
-def _router_refusals(snapshot: ClusterSnapshot, servers: Servers, action: Action, allow_outage: bool) -> list[str]:
+def _router_refusals(snapshot: ClusterSnapshot, servers: Servers, must_work: bool, allow_outage: bool) -> list[str]:
     if snapshot.cluster.router_count == 1 and not allow_outage:
         return [
             "clients cannot connect while the only Router restarts; add a Router with scale-cluster, or set "
             "allow-outage=true"
         ]
-    if action is not Action.GENERATE:
-        return []  # An unfinished rotation may be the reason why a Router does not work.
+    if not must_work:
+        return []  # An unfinished rotation or a changed password may be the reason why a Router does not work.
     problems = {name_of(pod): router_problem(pod, servers.login) for pod in snapshot.routers}
     return [f"Router {name} {problem}; run check-cluster" for name, problem in problems.items() if problem]
 
@@ -166,12 +181,30 @@ def _survey(kube: Kube, snapshot: ClusterSnapshot, servers: Servers, account: st
         if own != hosts[primary]
     ]
     sharing = [other.name for other in _sharing(kube, cluster)] if account == ROOT else []
-    return Rotation(cluster.name, secret, stored[primary], sharing), differences
+    is_pending_elsewhere = False
+    if sharing and secret.pending:
+        is_pending_elsewhere = _clusters_without(kube, cluster, secret.user, secret.pending) != sharing
+    return Rotation(cluster.name, secret, stored[primary], sharing, is_pending_elsewhere), differences
 
 
 def _sharing(kube: Kube, cluster: Cluster) -> list[Cluster]:
     others = (other for other in kube.clusters() if other.name != cluster.name and not other.is_being_deleted)
     return [other for other in others if other.spec.get("secretName") == cluster.root_secret]
+
+
+def _clusters_without(kube: Kube, cluster: Cluster, user: str, password: str) -> list[str]:
+    """Return the clusters that share the root Secret and are not known to have the password on every server."""
+
+    def has_password(other: Cluster) -> bool:
+        try:
+            stored = Servers(kube, other, seconds=0).read(user)
+        except StepError as error:
+            log("warning-given", message=f"Cannot read the accounts of {other.name}: {error}")
+            return False
+        complete = len(stored) >= other.server_count and all(stored.values())
+        return complete and all(matches(each.current, password) for found in stored.values() for each in found)
+
+    return [other.name for other in _sharing(kube, cluster) if not has_password(other)]
 
 
 @dataclass
@@ -192,7 +225,7 @@ class _Run:
                 return f"{rotation.names}: there is no old password."
             self._discard(rotation, secret.password)
             return f"{rotation.names}: the old password is discarded on every server."
-        password = secret.pending or secret.password
+        password = secret.pending if action is Action.RESUME else secret.password
         if action is Action.GENERATE:
             password = new_password()
             store_pending(self.kube, secret, password)
@@ -201,9 +234,10 @@ class _Run:
             publish(self.kube, secret, password, self.held.lock.workflow)
         self.servers.add_password(secret.user, password)
         self.servers.verify_login(secret.user, password)
-        waiting = self._clusters_without(secret.user, password) if rotation.sharing else []
+        waiting = _clusters_without(self.kube, self.cluster, secret.user, password) if rotation.sharing else []
         if waiting:
-            self.next_command = plan.command(waiting[0], self.kube.namespace, ROOT)
+            trust = SECRET if action is Action.APPLY else NEITHER
+            self.next_command = plan.command(waiting[0], self.kube.namespace, ROOT, trust=trust)
         if waiting and password != secret.password:
             return (
                 f"{rotation.names}: not finished. Secret {secret.name} keeps the old password until the new one "
@@ -212,21 +246,23 @@ class _Run:
         if action in (Action.GENERATE, Action.RESUME):
             publish(self.kube, read_secret(self.kube, self.cluster, secret.account), password, self.held.lock.workflow)
             log("password-published", secret=secret.name)
-        result = f"{rotation.names}: the new password is in Secret {secret.name}."
+            result = f"{rotation.names}: the new password is in Secret {secret.name}."
+        else:
+            result = f"{rotation.names}: MySQL accepts the password that Secret {secret.name} already had."
         if secret.account == ROOT:
             return f"{result} {self._advice(rotation, waiting)}"
         if action is not Action.FINISH or rotation.has_old:
             self._discard(rotation, password)
         if action is Action.FINISH and secret.rotated_by != self.held.lock.workflow:
             result += " This run only finished an earlier rotation."
-        return f"{result} The old one is discarded."
+        return f"{result} MySQL's previous one is discarded."
 
     def _advice(self, rotation: Rotation, waiting: Sequence[str]) -> str:
         if waiting:
-            return f"It does not work on {', '.join(waiting)} yet. Next, run:"
+            return f"It does not work on {', '.join(waiting)} yet. To set it there too, run:"
         self.next_command = plan.command(self.cluster.name, self.kube.namespace, ROOT, discard=True)
         others = f" (also for {', '.join(rotation.sharing)})" if rotation.sharing else ""
-        return f"The old one still works. After all applications have the new one, run{others}:"
+        return f"MySQL's previous one still works. After all applications use the Secret, run{others}:"
 
     def _discard(self, rotation: Rotation, password: str) -> None:
         """Move the cluster's own clients to the new password, discard the old one, and check that logins work."""
@@ -251,17 +287,3 @@ class _Run:
         self.servers.discard_old(secret.user)
         if secret.account != ROOT or rotation.is_in_sync:
             self.servers.verify_login(secret.user, password)
-
-    def _clusters_without(self, user: str, password: str) -> list[str]:
-        """Return the clusters that share the root Secret and are not known to have the password on every server."""
-
-        def has_password(cluster: Cluster) -> bool:
-            try:
-                stored = Servers(self.kube, cluster, self.servers.seconds).read(user)
-            except StepError as error:
-                log("warning-given", message=f"Cannot read the accounts of {cluster.name}: {error}")
-                return False
-            complete = len(stored) >= cluster.server_count and all(stored.values())
-            return complete and all(matches(each.current, password) for found in stored.values() for each in found)
-
-        return [other.name for other in _sharing(self.kube, self.cluster) if not has_password(other)]

@@ -8,8 +8,9 @@ metadata:
       Changes the passwords of root, the operator and the Routers in MySQL and in their Secrets. MySQL accepts the old and the
       new password during the change. Rotating `router` restarts the Routers one at a time, which closes their connections.
 
-      Root's old password works until a second run with `discard-old`. If another tool manages the root Secret, change the
-      password there first, and this runbook applies it to MySQL. All members must be ONLINE. `dry-run` only shows the plan.
+      Root's old password works until a second run with `discard-old`. If a Secret and MySQL disagree about a password, the
+      run is refused unless `trust` names one side. If another tool manages the root Secret, change the password there first,
+      and set `trust` to `secret`. All members must be ONLINE. `dry-run` only shows the plan.
     workflows.argoproj.io/description: Changes the passwords of root, the operator and the Routers.
     workflows.argoproj.io/title: Rotate credentials
   labels:
@@ -44,6 +45,13 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: trust
+        description: Side to trust if a Secret and MySQL disagree about a password. With `neither`, the run is refused. With `server`, both get a new password. With `secret`, MySQL gets the Secret's password, even if it has leaked.
+        enum:
+          - neither
+          - secret
+          - server
+        value: neither
   artifactGC:
     strategy: Never
   entrypoint: rotate-credentials-gate
@@ -107,6 +115,7 @@ spec:
           - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--trust={{inputs.parameters.trust}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -155,6 +164,7 @@ spec:
           - name: allow-outage
           - name: timeout-seconds
           - name: dry-run
+          - name: trust
           - name: can-ask
             value: "false"
       outputs:
@@ -390,6 +400,8 @@ spec:
                   value: '{{workflow.parameters.timeout-seconds}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: trust
+                  value: '{{workflow.parameters.trust}}'
                 - name: can-ask
                   value: "true"
             template: rotate-credentials-gate-rotate-credentials-slot
@@ -417,6 +429,7 @@ spec:
           - name: allow-outage
           - name: timeout-seconds
           - name: dry-run
+          - name: trust
           - name: can-ask
       outputs:
         parameters:
@@ -445,6 +458,8 @@ spec:
                   value: '{{inputs.parameters.timeout-seconds}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: trust
+                  value: '{{inputs.parameters.trust}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: rotate-credentials
@@ -460,6 +475,7 @@ spec:
           - name: allow-outage
           - name: timeout-seconds
           - name: dry-run
+          - name: trust
           - name: can-ask
       outputs:
         parameters:
@@ -488,6 +504,8 @@ spec:
                   value: '{{inputs.parameters.timeout-seconds}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: trust
+                  value: '{{inputs.parameters.trust}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: rotate-credentials-gate-rotate-credentials-lock
