@@ -1,4 +1,4 @@
-"""Rebuilds a secondary by deleting its volume and copying the group's data to a new one."""
+"""Rebuilds a secondary by deleting its volume and letting the operator add a new server."""
 
 from __future__ import annotations
 
@@ -12,8 +12,9 @@ from workflows.pack import call, container, output_of, runbook, workflow_paramet
 from workflows.sizes import READING
 
 DESCRIPTION = """\
-Deletes the volume claim and the pod of one secondary, so that the operator adds a new server with the group's data. The
-run succeeds when that server is ONLINE, is in the cluster metadata and agrees with the primary.
+Deletes the volume claim and the pod of one secondary, so that the operator adds a new server. That server replays
+the group's binary log or clones a member. A replay omits rows that were written with `sql_log_bin=0`. The run succeeds
+when the server is ONLINE, is in the cluster metadata and agrees with the primary's recent transactions.
 
 It refuses the primary, any risk to the quorum, and donors that differ from the primary. It also refuses a member that
 has transactions that the group lacks, or that does not respond, unless `accept` names that loss. A production cluster
@@ -30,7 +31,7 @@ def build() -> WorkflowTemplate:
     with runbook(
         "rebuild-member",
         title="Rebuild member",
-        summary="Replaces a secondary's data with the group's.",
+        summary="Replaces a secondary with a new server.",
         description=DESCRIPTION,
         parameters=[each for each in parameters if each.name not in PLANNED],
         entrypoint="rebuild",

@@ -78,7 +78,7 @@ def test_replace_of_a_parent_row_leaves_the_primary_in_the_minority(group, compa
     )
     if len(run(group[0], "TABLE c.child")) == 1:  # This MySQL version does not have the fault of 9.7.4.
         only_on(group[0], "INSERT INTO c.child VALUES (1, 1)")
-    with writing(group[0], 1), pytest.raises(FoundCritical, match=r"demo-0 \(the primary\).*switch-primary") as raised:
+    with writing(group[0], 1), pytest.raises(FoundCritical, match=r"demo-0 \(the primary\).*may be wrong") as raised:
         compared()
     assert raised.value.outputs.differences == "c.child: 1 row missing on demo-1, demo-2, id = 1 (minority: demo-0)"
     assert (raised.value.outputs.verdict, raised.value.outputs.minority) == ("different", "demo-0")

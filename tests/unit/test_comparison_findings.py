@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from steps.clients.mysql.gtid import Gtid, GtidSet
@@ -27,18 +29,21 @@ def test_minority_needs_a_majority(values, minority):
 @pytest.mark.parametrize(
     ("differences", "advice"),
     [
-        (["aab"], "run `tiphys submit rebuild-member -p cluster=demo -p member=demo-2`."),
-        (["baa"], "run `tiphys submit switch-primary -p cluster=demo -p to=demo-1`, then `tiphys submit rebuild"),
+        (["aab"], "In the minority: demo-2."),
+        (["baa"], "demo-0 (the primary). Clients saw the primary's data, so the majority may be wrong."),
         (["abc"], "No member is in the majority"),
         (["baa", "aba", "aab"], "No member is in the majority"),
     ],
 )
-def test_next_step_depends_on_the_minority(differences, advice):
+def test_advice_names_the_minority_and_saves_every_member_first(differences, advice):
     state = State("run", table=["shop", "orders"])
     for values in differences:
         state.add("id = 12345", groups(values))
-    summary = state.summary("demo", PODS, "demo-0")
+    summary = state.summary("demo", PODS, "demo-0", "team")
     assert advice in summary and "12345" not in summary
+    commands = re.findall(r"`tiphys submit (\S+) -n team -p cluster=demo -p (\S+)", summary)
+    backups = [("backup", f"server=demo-{number}") for number in (1, 2, 0)]
+    assert commands == [*backups, ("restore", "backup=BACKUP")] and summary.count("tiphys submit") == 4
 
 
 def test_state_stays_small_and_counts_every_table():

@@ -5,13 +5,14 @@ metadata:
   name: rebuild-member
   annotations:
     tiphys.dev/about: |
-      Deletes the volume claim and the pod of one secondary, so that the operator adds a new server with the group's data. The
-      run succeeds when that server is ONLINE, is in the cluster metadata and agrees with the primary.
+      Deletes the volume claim and the pod of one secondary, so that the operator adds a new server. That server replays
+      the group's binary log or clones a member. A replay omits rows that were written with `sql_log_bin=0`. The run succeeds
+      when the server is ONLINE, is in the cluster metadata and agrees with the primary's recent transactions.
 
       It refuses the primary, any risk to the quorum, and donors that differ from the primary. It also refuses a member that
       has transactions that the group lacks, or that does not respond, unless `accept` names that loss. A production cluster
       needs an approval. `dry-run` shows the plan.
-    workflows.argoproj.io/description: Replaces a secondary's data with the group's.
+    workflows.argoproj.io/description: Replaces a secondary with a new server.
     workflows.argoproj.io/title: Rebuild member
   labels:
     app.kubernetes.io/part-of: tiphys

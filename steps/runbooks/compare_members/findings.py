@@ -96,38 +96,49 @@ class State:
         )
         return self.lines[-1]
 
-    def summary(self, cluster: str, members: list[str], primary: str) -> str:
-        """Return the verdict and the next step. The text has no keys, because notifications repeat it."""
+    def summary(self, cluster: str, members: list[str], primary: str, namespace: str = "") -> str:
+        """Return the verdict and the next steps. The text has no keys, because notifications repeat it."""
         sentences = []
         if self.different:
             sentences.append(
                 f"The members of {cluster} differ in {counted(self.different, 'table')}: {join_names(self.names, 5)}."
             )
-            sentences.append(self._next_step(cluster, members, primary))
-            sentences.append("Compare again afterwards, because a rebuild can copy from any member.")
+            sentences.append(self._describe_minority(members, primary))
+            target = f"-n {namespace} -p cluster={cluster}" if namespace else f"-p cluster={cluster}"
+            sentences += _repair_steps(target, members, primary)
         if self.skipped:
             reasons = join_names([f"{name} ({reason})" for name, reason in self.skipped.items()], 5)
             sentences.append(f"Not compared completely: {reasons}. Run check-cluster, and then compare again.")
         compared = f"{counted(self.tables, 'table')} with {counted(self.rows, 'row')}"
         return " ".join(sentences) or f"{', '.join(members)} have the same data in {compared}."
 
-    def _next_step(self, cluster: str, members: list[str], primary: str) -> str:
-        def submit(template: str, parameter: str) -> str:
-            return f"`tiphys submit {template} -p cluster={cluster} -p {parameter}`"
-
+    def _describe_minority(self, members: list[str], primary: str) -> str:
         agreeing = [pod for pod in members if pod not in self.minority and pod not in self.skipped]
         if self.undecided or not agreeing:
-            return (
-                "No member is in the majority for all differences. Read the listed rows on each member, make the "
-                f"correct member the primary, and run {submit('rebuild-member', 'member=POD')} for the others."
-            )
-        commands = [submit("rebuild-member", f"member={pod}") for pod in self.minority]
-        if primary in self.minority:
-            commands.insert(0, submit("switch-primary", f"to={agreeing[0]}"))
+            return "No member is in the majority for all differences."
         names = ", ".join(f"{pod} (the primary)" if pod == primary else pod for pod in self.minority)
-        advice = (
-            "Clients saw the primary's data, so the majority may be wrong. To keep that data, rebuild the others."
-            if primary in self.minority
-            else "Save any listed rows that you need."
-        )
-        return f"In the minority: {names}. {advice} To keep the majority's data, run {', then '.join(commands)}."
+        doubt = " Clients saw the primary's data, so the majority may be wrong." if primary in self.minority else ""
+        return f"In the minority: {names}.{doubt}"
+
+
+def _repair_steps(target: str, members: list[str], primary: str) -> list[str]:
+    """Return the steps that end a difference. A restore is logged, so its rows reach every current and future member.
+
+    Args:
+        target: The options of `tiphys submit` that select the cluster.
+    """
+    # The primary is last, so that `backup=latest` selects the data that clients saw.
+    pods = sorted(members, key=lambda pod: pod == primary)
+    backups = ", then ".join(f"`tiphys submit backup {target} -p server={pod} -p allow-diverged=true`" for pod in pods)
+    return [
+        "Do not use rebuild-member: it may replay the binary log, which can repeat the difference and loses the "
+        "member's unlogged rows in every table.",
+        f"(1) Stop the writes to these tables, and save each member's rows: {backups}.",
+        "(2) Read the listed rows on each member, and decide which member is correct.",
+        "(3) If any member lacks a schema or table, first run its CREATE statement with IF NOT EXISTS on the primary.",
+        "(4) Restore the tables from the correct member's backup. Rows that this backup lacks then remain only in the "
+        "other backups and in the old tables, which move to SCHEMA__before_ID: "
+        f"`tiphys submit restore {target} -p backup=BACKUP -p tables=TABLES -p replace=true`.",
+        "(5) Copy any rows that you need from the old tables. Then drop SCHEMA__before_ID, which deletes them, and "
+        "compare again.",
+    ]

@@ -95,7 +95,7 @@ def compare_members(
         )
     if PROGRESS in kube.cluster(cluster).annotations:
         store(None)
-    summary = state.summary(cluster, sorted(member.pod for member in members), members[0].pod)
+    summary = state.summary(cluster, sorted(member.pod for member in members), members[0].pod, namespace)
     log("comparison-finished", verdict=state.verdict, tables=state.tables, rows=state.rows, summary=summary)
     outputs = CompareMembersOutputs(state.verdict, ",".join(state.minority), "\n".join(state.lines), plan)
     if state.verdict != EQUAL:

@@ -1,1 +1,1 @@
-"""The rebuild-member runbook, which replaces the volume of a secondary with a new copy of the group's data."""
+"""The rebuild-member runbook, which replaces a secondary with a new server on an empty volume."""

@@ -140,7 +140,8 @@ def describe_plan(facts: Facts, *, dry_run: bool) -> str:
     lines = [
         f"{DRY_RUN} This would {action}" if dry_run else action,
         f"1. delete the claim {facts.claim} with its data, then the pod {pod}",
-        f"2. wait until the operator has added the new server, with data from {' or '.join(remaining)}",
+        f"2. wait until the operator has added the new server, which replays the binary log of "
+        f"{' or '.join(remaining)}, or clones one of them",
         "3. check that it is ONLINE, is in the metadata and agrees with the primary",
         f"group: {topology.summary()}",
         f"meanwhile: {len(remaining)} ONLINE, which can tolerate {count((len(remaining) - 1) // 2, 'failure')}",
@@ -149,6 +150,10 @@ def describe_plan(facts: Facts, *, dry_run: bool) -> str:
         lines.append(f"donors: {facts.donor_comparison.summary()}")
     discarded = [f"accepted loss: {loss}" for loss in losses(facts).values()]
     lines += discarded or [f"{pod} has no GTID that the group lacks"]
+    lines.append(
+        f"warning: a replay omits rows that were written with sql_log_bin=0, even if every member has them; to keep "
+        f"such rows of {pod}, first run backup with server={pod} and allow-diverged=true"
+    )
     if facts.own_comparison.skipped:
         lines.append(f"warning: the recent transactions of {pod} could not be compared with the primary's")
     if facts.claim_deleted:

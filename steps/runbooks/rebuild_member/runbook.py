@@ -18,7 +18,7 @@ RUNBOOK = Declaration(
 STEPS = {
     "rebuild-member": (
         "steps.runbooks.rebuild_member.step:rebuild_member",
-        "Replace a secondary's data with the group's.",
+        "Replace a secondary with a new server.",
     ),
     "rebuild-preflight": (
         "steps.runbooks.rebuild_member.step:rebuild_preflight",
