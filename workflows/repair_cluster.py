@@ -17,7 +17,7 @@ also registers members that the cluster metadata lacks, and releases pods that a
 succeeds when a write through the Router does. It is a dry run unless `dry-run` is false.
 
 It refuses if an absent member could still be running (`fenced`) or could have more transactions (`accept`), and if the
-members' histories conflict (`from`). A production cluster needs an approval.
+members' histories conflict or one has errant transactions (`from`). A production cluster needs an approval.
 """
 
 PLANNED = "kept-gtids"

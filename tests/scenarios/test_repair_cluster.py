@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import random
 import re
+import shlex
 import signal
 import time
 from collections.abc import Iterator
@@ -18,7 +19,7 @@ from platform_run import Finished, Platform, wait_for
 from run_steps import phase
 
 from steps.clients.kube.errors import NotFound
-from steps.clients.kube.pods import why_not_ready
+from steps.clients.kube.pods import name_of, why_not_ready
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.operator.names import data_claim
@@ -43,9 +44,17 @@ def repair(outages: Outages, **parameters: str) -> Finished:
     return done
 
 
+def run_command(outages: Outages, command: str) -> Finished:
+    assert f" -n {outages.kube.namespace} " in command
+    result = outages.platform.tiphys(*shlex.split(command)[1:], "-o", "json")
+    assert result.returncode == 0, result.stdout + result.stderr
+    runs = outages.kube.all("workflows")
+    return outages.platform.ended(next(name for name in map(name_of, runs) if name in result.stdout))
+
+
 def run_printed_commands(outages: Outages, done: Finished) -> None:
-    for command in re.findall(r"tiphys submit rebuild-member (.*) --wait", done.outputs["summary"]):
-        outages.platform.succeeds("rebuild-member", **dict(re.findall(r"-p (\w+)=(\S+)", command)))
+    for command in re.findall(r"tiphys submit rebuild-member .*", done.outputs["summary"]):
+        run_command(outages, command)
 
 
 def kill_step(platform: Platform, run: str, delay: float) -> bool:
@@ -134,6 +143,27 @@ def test_loser_of_a_split_brain_is_kept_out_until_it_is_rebuilt(outages: Outages
     assert topology(outages.platform, NAME).online == 2 and outages.sql(loser, FLAGS) == [(0, "")]
     run_printed_commands(outages, done)
     assert all(outages.rows(pod) & {1, 2, 3} == {2, 3} for pod in outages.roles())
+
+
+@pytest.mark.parametrize("is_kept", [False, True], ids=["discarded", "kept"])
+def test_errant_write_spreads_only_if_its_printed_command_is_run(outages: Outages, is_kept: bool) -> None:
+    sound, errant, damaged = outages.roles()
+    outages.sql(sound, "REPLACE INTO outage.writes VALUES (7)")
+    wait_for(lambda: 7 in outages.rows(errant), "the row to arrive")
+    crash(outages.kube, NAME, PODS, damaged=[damaged])
+    outages.wait_until_responding(sound, errant)
+    read_only = "SET GLOBAL super_read_only"
+    outages.sql(errant, f"{read_only} = OFF", "DELETE FROM outage.writes WHERE id = 7", f"{read_only} = ON")
+
+    refused = outages.platform.run("repair-cluster", cluster=NAME, accept="unreachable", dry_run="false")
+    print(refused.outputs["plan"])
+    assert refused.phase == "Failed" and 7 in outages.rows(sound)
+    discard, keep = re.findall(r"tiphys submit repair-cluster .*", refused.outputs["plan"])
+    done = run_command(outages, keep if is_kept else discard)
+    print(done.outputs["summary"])
+    assert ("Spread to all members" in done.outputs["summary"]) == is_kept
+    run_printed_commands(outages, done)
+    assert [7 in outages.rows(pod) for pod in outages.roles()] == [not is_kept] * 3
 
 
 @pytest.mark.parametrize("seed", SEEDS)

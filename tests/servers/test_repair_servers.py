@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 
@@ -158,6 +159,76 @@ def test_relay_log_is_applied_and_a_leftover_mode_is_corrected(kube, tmp_path):
         assert repair(accept="unreachable", fenced="0").new_primary == "demo-1"
         assert read_topology(kube, "demo").online == 2
         eventually(lambda: sql(other, "SELECT COUNT(*) FROM shop.t") == [(20,)])
+
+
+def write_outside_group(server, *statements):
+    sql(server, "SET GLOBAL super_read_only = OFF", *statements, "SET GLOBAL super_read_only = ON")
+
+
+def schemas(server):
+    return {name for (name,) in sql(server, "SHOW SCHEMAS")}
+
+
+def offered(**decisions):
+    """Return the text of a refused dry run, and the decisions in each of its commands."""
+    with pytest.raises(Refused) as refused:
+        preflight(**decisions)
+    text = refused.value.outputs.plan
+    commands = re.findall(r"tiphys submit repair-cluster -n tiphys -p cluster=demo (.*) -p dry-run=false --wait", text)
+    choices = [dict(re.findall(r"-p (\w+)=(\S+)", each.replace("from=", "winner="))) for each in commands]
+    return " ".join(text.split()), choices
+
+
+@pytest.mark.soak
+def test_errant_writes_are_told_from_setup_and_channel_transactions(kube, tmp_path, monkeypatch):
+    monkeypatch.setattr(plan, "OPERATOR_SECONDS", 0)
+    with own_group(kube, tmp_path, 2) as (first, second):
+        ((uuid,),) = sql(first, "SELECT @@server_uuid")
+        for server in (second, first):
+            sql(server, "STOP GROUP_REPLICATION")
+        write_outside_group(first, "CREATE SCHEMA setup")
+        first.join(bootstrap=True)
+        second.join()
+        sql(first, "CREATE SCHEMA shared")
+        sql(first, "SET gtid_next = 'aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:1'", "CREATE SCHEMA replicated")
+        eventually(lambda: "replicated" in schemas(second))
+        sql(second, "STOP GROUP_REPLICATION")
+        sql(first, "CREATE SCHEMA ahead", "STOP GROUP_REPLICATION")
+        assert "errant" not in preflight().plan
+        second.stop()
+        alone = {"accept": "unreachable", "fenced": "1"}
+        assert "errant" not in preflight(**alone).plan
+
+        write_outside_group(first, "SET gtid_next = 'AUTOMATIC:fix'", "CREATE SCHEMA errant")
+        mark = f"demo-0 has 1 transaction ({uuid}:fix:1) that the group never committed"
+        text, choices = offered(**alone)
+        assert mark in text and [each["winner"] for each in choices] == ["demo-0"]
+
+        second.start()
+        second.wait()
+        text, (discard, _) = offered()
+        assert mark in text and "not kept: demo-0 has 2 transactions" in text
+        with pytest.raises(Refused, match="never committed"):
+            repair()
+        done = repair(**discard)
+        assert done.new_primary == "demo-1" and not schemas(second) & {"ahead", "errant"}
+        assert "-n tiphys -p cluster=demo -p member=demo-0 -p accept=divergence,errant-transactions" in done.summary
+
+
+@pytest.mark.soak
+def test_lost_quorum_is_forced_without_the_errant_write_of_a_restarted_member(kube, tmp_path):
+    with own_group(kube, tmp_path, 2) as (survivor, restarted):
+        written = held_gtids(survivor.address, "demo-0", ROOT)
+        eventually(lambda: held_gtids(restarted.address, "demo-1", ROOT).contains(written))
+        restarted.kill()
+        restarted.start()
+        restarted.wait()
+        write_outside_group(restarted, "CREATE SCHEMA errant")
+        lost = "SELECT 1 FROM performance_schema.replication_group_members WHERE member_state = 'UNREACHABLE'"
+        eventually(lambda: sql(survivor, lost))
+        text, (discard, _) = offered()
+        assert "lost its quorum" in text
+        assert repair(**discard).new_primary == "demo-0" and "errant" not in schemas(survivor)
 
 
 @pytest.mark.soak

@@ -137,6 +137,94 @@ def test_conflict_needs_a_winner_and_shows_the_loss() -> None:
     assert "only behind" in refusal(state, Request(winner=C))
 
 
+def test_plan_marks_an_errant_write_and_offers_each_choice() -> None:
+    state = survey(server(A), server(B, executed=gtids(10, f"{B}:1")), STOPPED)
+    text = describe_plan(state, make_plan(state, Request()), "not enabled", [], "shop")
+    flat = " ".join(text.split())
+    assert f"errant: 1 transaction ({B}:1)" in flat
+    assert f"With from={A}: - not kept:" in flat and f"not kept: {B} has 1 transaction ({B}:1) that {A} lacks" in flat
+    assert f"With from={B}: - spreads to all members: {B} has 1 transaction ({B}:1) that the group never" in flat
+    assert [line for line in text.splitlines() if "tiphys" in line] == [
+        f"  tiphys submit repair-cluster -n shop -p cluster=db -p from={pod} -p accept=unreachable -p dry-run=false "
+        "--wait"
+        for pod in (A, B)
+    ]
+    assert "Spreads to all members:" in describe_plan(state, make_plan(state, replace(ACCEPT, winner=B)), "", [])
+
+
+@pytest.mark.parametrize("extra", [f"{B}:1", f"{B}:fix:1", f"{C}:1", ERRANT])
+def test_surplus_from_outside_the_group_needs_a_winner(extra) -> None:
+    state = survey(server(A), server(B, executed=gtids(10, extra)), STOPPED)
+    assert extra in refusal(state) and "from=POD" in refusal(state)
+    assert steps(make_plan(state, replace(ACCEPT, winner=A))) == [f"bootstrap {A}"]
+    assert steps(make_plan(state, replace(ACCEPT, winner=B))) == [f"bootstrap {B}", f"rejoin {A}"]
+
+
+@pytest.mark.parametrize(
+    "members",
+    [
+        [server(pod, executed=gtids(10, f"{A}:1-4")) for pod in PODS],
+        [server(A, executed=gtids(10, f"{GROUP}:mysqlsh:1")), server(B), server(C)],
+        [server(A, executed=gtids(10, ERRANT), view_change_uuid=ERRANT[:-2].upper()), server(B), server(C)],
+        [server(A, executed=gtids(10, ERRANT)), server(B, received=gtids(10, ERRANT)), server(C)],
+        [server(A, received=gtids(10, ERRANT)), server(B), server(C)],
+        [server(A, executed=gtids(10, ERRANT), online=(A,), lost=(B, C)), server(B), server(C)],
+    ],
+    ids=["setup", "tagged", "view-change", "channel", "relay-log", "still-a-member"],
+)
+def test_transactions_of_the_group_are_not_errant(members) -> None:
+    plan = make_plan(survey(*members), Request())
+    assert (plan.source, plan.refusals, plan.spreads) == (A, (), ())
+
+
+def test_errant_write_that_two_of_three_servers_have_can_still_spread() -> None:
+    state = survey(*(server(pod, executed=gtids(10, f"{A}:1")) for pod in (A, B)), server(C))
+    assert "never committed" in refusal(state)
+
+
+def test_server_that_is_behind_can_be_chosen_if_those_ahead_are_errant() -> None:
+    ahead = server(B, executed=gtids(12, f"{B}:1"))
+    plan = make_plan(survey(server(A), ahead, server(C)), Request(winner=A))
+    assert steps(plan) == [f"bootstrap {A}", f"rejoin {C}"] and f"{GROUP}:11-12" in plan.losses[0]
+    assert plan.outsiders[0].accept == "divergence,errant-transactions"
+    choices = make_plan(survey(server(A), ahead, server(C, 11)), Request()).choices
+    assert [request.winner for request, _ in choices] == [C, B]
+
+
+def test_commands_are_offered_only_after_fencing() -> None:
+    state = survey(server(A), server(B, executed=gtids(10, f"{B}:1")), RUNNING)
+    assert f"fenced={C}" in refusal(state)
+    assert "tiphys submit" not in describe_plan(state, make_plan(state, ACCEPT), "", [])
+    fenced = make_plan(state, Request(fenced=frozenset([C])))
+    assert describe_plan(state, fenced, "", []).count(f"-p accept=unreachable -p fenced={C}") == 2
+
+
+def test_errant_write_after_the_approved_plan_is_refused() -> None:
+    late = gtids(10, f"{B}:1")
+    approved = Request(winner=B, required=gtids(10))
+    assert "did not plan to keep" in refusal(survey(server(A), server(B, executed=late), server(C)), approved)
+    restarted_by_operator = survey(*(server(pod, executed=late, online=PODS) for pod in PODS))
+    assert "did not plan to keep" in refusal(restarted_by_operator, replace(approved, winner=A))
+
+
+def test_survivor_stays_the_source_after_the_repair_has_stopped_it() -> None:
+    kept = gtids(10, ERRANT)
+    assert not refusal(survey(server(A, executed=kept), server(B), server(C)), Request(required=kept))
+
+
+def test_stuck_pod_is_not_released_while_the_operator_could_spread_an_errant_write() -> None:
+    state = survey(server(A), server(B, executed=gtids(10, f"{B}:1")), replace(STOPPED, stuck=True))
+    assert "from=POD" in refusal(state)
+
+
+@pytest.mark.parametrize("view_change_uuid", [ERRANT[:-2], "AUTOMATIC"], ids=["view-change", "channel"])
+def test_gtids_that_the_group_can_reuse_do_not_keep_a_server_out(view_change_uuid) -> None:
+    kept = gtids(10, "" if view_change_uuid in ERRANT else ERRANT)
+    members = [server(pod, executed=kept, online=(A, B), view_change_uuid=view_change_uuid) for pod in (A, B)]
+    state = survey(*members, server(C, executed=gtids(11, f"{ERRANT}-2")))
+    assert steps(make_plan(state, Request())) == [f"exclude {C}"]
+
+
 def test_different_content_under_the_same_gtids_is_a_conflict() -> None:
     state = survey(server(A), server(B), server(C), reference=A, diverged=frozenset([B]))
     assert "from=POD" in refusal(state)

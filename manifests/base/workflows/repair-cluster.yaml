@@ -10,7 +10,7 @@ metadata:
       succeeds when a write through the Router does. It is a dry run unless `dry-run` is false.
 
       It refuses if an absent member could still be running (`fenced`) or could have more transactions (`accept`), and if the
-      members' histories conflict (`from`). A production cluster needs an approval.
+      members' histories conflict or one has errant transactions (`from`). A production cluster needs an approval.
     workflows.argoproj.io/description: Brings back a cluster that is down or has lost its quorum.
     workflows.argoproj.io/title: Repair cluster
   labels:
@@ -25,7 +25,7 @@ spec:
         description: 'Loss to accept. unreachable: go on although transactions may exist that no responding member has.'
         value: ''
       - name: from
-        description: Member whose data is kept if the members' histories conflict, as a pod name or an ordinal.
+        description: Member whose data is kept if the members' histories conflict or one has errant transactions, as a pod name or an ordinal. Its errant transactions spread to all members.
         value: ''
       - name: fenced
         description: Members that do not respond and that you have stopped, or isolated from clients and all other members, separated by commas. If one of them is still in a group, the cluster gets two primaries.

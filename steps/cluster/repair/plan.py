@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.repair.errant import find_errant, uuids_of, with_uuids
 from steps.cluster.repair.state import FORCING, Survey
 from steps.core.report.text import counted, join_names
 
@@ -93,6 +94,8 @@ class Plan:
         is_running: Whether a group has quorum, and the plan does not restart it.
         losses: Transactions that are or could be lost.
         may_clear: Whether the refusals could disappear by themselves within a short time.
+        spreads: Errant transactions that the other members receive from the source.
+        choices: If the user must choose the source, the request for each possible one, and its plan.
     """
 
     situation: str
@@ -103,6 +106,8 @@ class Plan:
     losses: tuple[str, ...] = ()
     refusals: tuple[str, ...] = ()
     may_clear: bool = False
+    spreads: tuple[str, ...] = ()
+    choices: tuple[tuple[Request, Plan], ...] = ()
 
 
 def make_plan(survey: Survey, request: Request) -> Plan:
@@ -127,7 +132,9 @@ def make_plan(survey: Survey, request: Request) -> Plan:
     if forcing := next((pod for pod, status in servers.items() if status.busy == FORCING), ""):
         return _await_forced_quorum(survey, forcing)
     plan = _restart_group(survey, request)
-    if plan.refusals and (releases := _releases(survey, delay=0)):
+    # If all pods respond again, the operator restarts the group from the server that has the errant transactions.
+    has_errant = any(find_errant(survey, pod) for pod in servers)
+    if plan.refusals and not has_errant and (releases := _releases(survey, delay=0)):
         situation = f"{plan.situation}. Pods are stuck in Terminating; the plan is made again after they are replaced"
         return Plan(situation=situation, actions=tuple(releases))
     return plan
@@ -236,7 +243,10 @@ def _restart_group(survey: Survey, request: Request) -> Plan:
     may_clear = any(pod.changing for name, pod in survey.pods.items() if name not in servers or pod.terminating)
     source, refusals = _choose_source(survey, request)
     if not source:
-        return Plan(situation=situation, refusals=tuple(refusals), may_clear=may_clear)
+        # The loss from diverged servers is known only after a comparison with the server that `from` names.
+        choices = () if request.winner or survey.diverged else _choices(survey, request)
+        refusals += dict.fromkeys(reason for _, plan in choices for reason in plan.refusals)
+        return Plan(situation=situation, refusals=tuple(refusals), may_clear=may_clear, choices=choices)
     status = servers[source]
     refusals += [*_cluster_set_refusals(survey, source), *_required_refusals(survey, request, source)]
     unknown = []
@@ -283,7 +293,29 @@ def _restart_group(survey: Survey, request: Request) -> Plan:
         losses=(*unknown, *known),
         refusals=tuple(refusals),
         may_clear=may_clear,
+        spreads=tuple(_describe_errant(survey, [source], GtidSet())),
     )
+
+
+def _choices(survey: Survey, request: Request) -> tuple[tuple[Request, Plan], ...]:
+    """Return the request and the plan for each server that `from` can name. Those that spread nothing come first."""
+    choices = []
+    for pod in survey.servers:
+        choice = replace(request, winner=pod, accept_unreachable=bool(_unreachable_losses(survey, pod)))
+        if (plan := _restart_group(survey, choice)).source:
+            choices.append((choice, plan))
+    return tuple(sorted(choices, key=lambda each: bool(each[1].spreads)))
+
+
+def _describe_errant(survey: Survey, pods: list[str], accepted: GtidSet) -> list[str]:
+    descriptions = []
+    for pod in pods:
+        errant = find_errant(survey, pod) - accepted
+        if local := with_uuids(errant, survey.server_uuids):
+            descriptions.append(f"{pod} has {describe_gtids(local)} that the group never committed")
+        if foreign := errant - local:
+            descriptions.append(f"{pod} has {describe_gtids(foreign)} from another source, possibly outside the group")
+    return descriptions
 
 
 def _choose_source(survey: Survey, request: Request) -> tuple[str, list[str]]:
@@ -301,11 +333,15 @@ def _choose_source(survey: Survey, request: Request) -> tuple[str, list[str]]:
             return "", [f"from={winner} does not respond or cannot start a group: choose from {join_names(candidates)}"]
         for pod in with_data:
             extra = servers[pod].held - servers[winner].held
-            if servers[winner].group_name in extra.parts and not _conflicts(survey, pod, winner):
+            is_ahead = with_uuids(extra, servers[winner].group_uuids) and not _conflicts(survey, pod, winner)
+            if is_ahead and not find_errant(survey, pod):
                 return "", [f"from={winner} is only behind {pod}, which has {describe_gtids(extra)} more: omit from"]
         return winner, []
     complete = [pod for pod in candidates if all(servers[pod].held.contains(servers[each].held) for each in with_data)]
+    errant = _describe_errant(survey, with_data, request.required)
     if complete and not survey.diverged:
+        if errant:
+            return "", [f"{', '.join(errant)}: set from=POD to the server whose data all members are to have"]
         return max(complete, key=lambda pod: (len(servers[pod].peers), len(servers[pod].executed))), []
     shared = servers[with_data[0]].held
     for pod in with_data:
@@ -371,6 +407,13 @@ def _required_refusals(survey: Survey, request: Request, source: str) -> list[st
             f"{source} lacks {describe_gtids(missing)} that this run planned to keep: the cluster has changed, so "
             "start with a new dry run"
         ]
+    # The second set matters if the operator has already restarted the group from a server with errant transactions.
+    errant = find_errant(survey, source) | with_uuids(survey.servers[source].held, survey.server_uuids)
+    if request.required and (unplanned := errant - request.required):
+        return [
+            f"{source} has {describe_gtids(unplanned)} from outside the group that this run did not plan to keep: "
+            "check the data, then start with a new dry run"
+        ]
     return []
 
 
@@ -424,7 +467,10 @@ def _rejoins(
         elif pod in survey.diverged:
             outsiders.append(Outsider(pod, "its data differs from the group's", "divergence,errant-transactions"))
         elif not group.held.contains(status.held):
-            outsiders.append(Outsider(pod, "it has transactions that the group lacks", "errant-transactions"))
+            # The server diverges as soon as the group reuses the GTIDs of the discarded transactions.
+            will_diverge = with_uuids(status.held - group.held, group.group_uuids)
+            accept = "divergence,errant-transactions" if will_diverge else "errant-transactions"
+            outsiders.append(Outsider(pod, "it has transactions that the group lacks", accept))
         elif status.uuid not in group.registered or not status.group_name:
             outsiders.append(Outsider(pod, "it is a new server that the operator has not added"))
         elif survey.pods[pod].terminating:
@@ -445,15 +491,16 @@ def _rejoins(
 def _exclusions(survey: Survey, source: str, pods: list[str]) -> list[Action]:
     """Return the actions that keep servers with a discarded history out of the group.
 
-    The operator compares only GTIDs, and the group reuses those of the discarded transactions. Only a GTID from another
-    source keeps such a server out.
+    The operator compares only GTIDs, and the group reuses those of the discarded transactions. A replication channel
+    can also deliver its transactions again. Only a GTID from another source keeps such a server out.
     """
     kept = survey.servers[source]
+    reusable = kept.group_uuids | (uuids_of(kept.held) - survey.server_uuids)
     actions = []
     for pod in pods:
         if (status := survey.servers.get(pod)) and status.registered and _conflicts(survey, source, pod):
-            sources = {name.partition(":")[0] for name in (status.held - kept.held).parts}
-            if sources <= {kept.group_name}:
+            uuids = uuids_of(status.held - kept.held)
+            if uuids <= reusable:
                 actions.append(_exclude(pod))
     return actions
 

@@ -28,6 +28,7 @@ class Status:
         busy: The statement that is starting, stopping or forcing the group on this server, if any.
         commits_hang: Whether the server is a group of one in which a commit hangs although the disk is not full.
         rejects_members: Whether the server is a group of one that has long been rejecting a restarted member.
+        view_change_uuid: The UUID under which MySQL before 8.3 logs joins, if it is not the group's name.
     """
 
     view: View
@@ -44,10 +45,16 @@ class Status:
     busy: str = ""
     commits_hang: bool = False
     rejects_members: bool = False
+    view_change_uuid: str = ""
 
     @property
     def uuid(self) -> str:
         return self.view.own_id
+
+    @property
+    def group_uuids(self) -> set[str]:
+        """The UUIDs under which the group numbers its transactions."""
+        return {self.group_name.lower(), self.view_change_uuid.lower()}
 
     @property
     def held(self) -> GtidSet:
@@ -101,6 +108,7 @@ class Survey:
         nodes_ready: Whether all nodes are known to be Ready, so that no deleted pod can still be running.
         multi_primary: Whether the cluster is meant to be in multi-primary mode.
         archived: The transactions in the binlog archive, or None if there is no archive or it was not read.
+        late_writes: If only one server with data responds, its own transactions after the last one of the group.
     """
 
     cluster: str
@@ -111,6 +119,12 @@ class Survey:
     nodes_ready: bool = False
     multi_primary: bool = False
     archived: GtidSet | None = None
+    late_writes: GtidSet = field(default_factory=GtidSet)
+
+    @property
+    def server_uuids(self) -> set[str]:
+        """The UUIDs of the servers that respond or are in the cluster metadata."""
+        return {uuid for status in self.servers.values() for uuid in (status.uuid, *status.registered)}
 
     @property
     def absent(self) -> list[str]:

@@ -7,9 +7,11 @@ from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import UTC, datetime
+from itertools import takewhile
 
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.pods import name_of
+from steps.clients.mysql.binlog.recent_commits import latest, read_recent_commits
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.client import Kube
@@ -18,6 +20,7 @@ from steps.cluster.divergence import compare_members
 from steps.cluster.health.read_outage import REJECTING_SQL, STUCK_SECONDS
 from steps.cluster.locks import multi_primary
 from steps.cluster.operator.registered import INSTANCES_SQL
+from steps.cluster.repair.errant import with_uuids
 from steps.cluster.repair.pods import judge_pod, node_problem
 from steps.cluster.repair.state import FORCING, Pod, Status, Survey
 from steps.cluster.spec.innodbcluster import pod_name
@@ -33,7 +36,7 @@ BOOTSTRAP, FORCE_MEMBERS = "group_replication_bootstrap_group", "group_replicati
 _VARIABLES = (
     "SELECT variable_name, variable_value FROM performance_schema.global_variables WHERE variable_name IN"
     " ('group_replication_group_name', 'group_replication_local_address', 'group_replication_single_primary_mode',"
-    f" '{BOOTSTRAP}', '{FORCE_MEMBERS}')"
+    f" 'group_replication_view_change_uuid', '{BOOTSTRAP}', '{FORCE_MEMBERS}')"
 )
 _CHANNELS = "SELECT channel_name, received_transaction_set FROM performance_schema.replication_connection_status"
 _UPTIME = "SELECT variable_value FROM performance_schema.global_status WHERE variable_name = 'Uptime'"
@@ -69,6 +72,7 @@ class Surveyor:
         self._winner = winner
         self._archived = archived
         self._differences: dict[tuple[str, str, GtidSet], bool] = {}
+        self._late_writes: dict[GtidSet, GtidSet] = {}
 
     def survey(self) -> Survey:
         """Return the current state. Raise Refused if a certificate is rejected."""
@@ -135,7 +139,23 @@ class Surveyor:
                 self._differences[key] = self.differs(survey, reference, pod)
             if self._differences[key]:
                 diverged.add(pod)
+        if len(servers) == 1 < len(survey.pods) and not servers[reference].peers:
+            survey = replace(survey, late_writes=self._read_late_writes(survey, reference))
         return replace(survey, reference=reference, diverged=frozenset(diverged))
+
+    def _read_late_writes(self, survey: Survey, pod: str) -> GtidSet:
+        """Return the transactions with a server's own UUID that its binary log has after the group's last one."""
+        status = survey.servers[pod]
+        own = with_uuids(status.executed, [status.uuid])
+        if own and status.executed not in self._late_writes:
+            last_of_group = latest(with_uuids(status.executed, status.group_uuids), 1)
+            try:
+                commits = read_recent_commits(survey.pods[pod].address, self.credentials, own | last_of_group)
+            except StepError:
+                # An unreadable binary log must not prevent the repair, so the user decides.
+                return own
+            self._late_writes[status.executed] = GtidSet.of(takewhile(lambda gtid: gtid in own, reversed(commits)))
+        return self._late_writes.get(status.executed, GtidSet())
 
 
 def read_status(connection: Connection, pods: Collection[str]) -> Status:
@@ -165,4 +185,5 @@ def read_status(connection: Connection, pods: Collection[str]) -> Status:
         busy=str(busy[0][0]) if busy else "",
         commits_hang=is_alone and bool(query(connection, _COMMITS_HANG)[0][0]),
         rejects_members=is_alone and query(connection, REJECTING_SQL)[0][0] >= STUCK_SECONDS,
+        view_change_uuid=variables.get("group_replication_view_change_uuid") or "",
     )

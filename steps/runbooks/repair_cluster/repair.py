@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.changes.frame import wrapped
 from steps.cluster.divergence import ADVICE
 from steps.cluster.locks.hold import HeldLock
 from steps.cluster.repair import actions
@@ -151,7 +152,9 @@ class Repair:
         self._held.save(state)
 
     def _record_losses(self, survey: Survey, plan: Plan) -> None:
-        """Store the losses of a restart for the summary, also if the operator carries the restart out."""
+        """Store what a restart loses or spreads for the summary, also if the operator carries the restart out."""
+        if plan.spreads and not self._saved("spreads"):
+            self._held.save({"spreads": list(plan.spreads)})
         if not plan.is_running and not set(plan.losses) <= set(self._saved("losses")):
             unchecked = sorted({*self._saved("unchecked"), *survey.absent})
             self._held.save(
@@ -208,7 +211,8 @@ class Repair:
         )
         if recovering := _recovering(survey):
             headline += f" Still catching up: {', '.join(recovering)}."
-        lines = rebuild_commands(survey.cluster, [*plan.outsiders, *failed])
+        lines = [line for each in self._saved("spreads") for line in wrapped(f"Spread to all members: {each}.")]
+        lines += rebuild_commands(survey.cluster, [*plan.outsiders, *failed], self._surveyor.kube.namespace)
         for pod in self._saved("unchecked"):
             if pod in survey.absent:
                 lines.append(f"Rebuild {pod} even if it starts again: it could rejoin with different data.")

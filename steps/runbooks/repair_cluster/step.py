@@ -56,7 +56,8 @@ def decision_options(function: Callable[..., Any]) -> Any:
         cls=StepOption,
         type=MEMBER,
         default=None,
-        help="Member whose data is kept if the members' histories conflict, as a pod name or an ordinal.",
+        help="Member whose data is kept if the members' histories conflict or one has errant transactions, as a pod "
+        "name or an ordinal. Its errant transactions spread to all members.",
     )
     fenced = option(
         "--fenced",
@@ -115,7 +116,7 @@ def repair_preflight(
             break
     locked = locks.lock_refusals(kube, cluster, workflow, is_running=plan.is_running)
     plan = replace(plan, refusals=(*plan.refusals, *locked))
-    text = describe_plan(survey, plan, archive_note, locks.blocking_runs(kube, cluster, workflow))
+    text = describe_plan(survey, plan, archive_note, locks.blocking_runs(kube, cluster, workflow), namespace)
     if dry_run:
         text = f"{DRY_RUN}{'' if plan.refusals else ' To repair, add -p dry-run=false.'}\n{text}"
     if plan.refusals:

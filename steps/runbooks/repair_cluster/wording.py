@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from steps.cluster.changes.frame import numbered, wrapped
-from steps.cluster.repair.plan import SHOWN_CHARACTERS, Outsider, Plan, describe_gtids
+from steps.cluster.repair.errant import find_errant
+from steps.cluster.repair.plan import SHOWN_CHARACTERS, Outsider, Plan, Request, describe_gtids
 from steps.cluster.repair.state import Survey
 from steps.core.report.text import counted
 
 
-def describe_plan(survey: Survey, plan: Plan, archive_note: str, notes: Iterable[str]) -> str:
+def describe_plan(survey: Survey, plan: Plan, archive_note: str, notes: Iterable[str], namespace: str = "") -> str:
     """Describe the members, the actions and the possible losses. A refused plan has reasons instead of actions."""
     lines = wrapped(f"{survey.cluster}: {plan.situation}")
     for pod in survey.pods:
@@ -19,10 +20,12 @@ def describe_plan(survey: Survey, plan: Plan, archive_note: str, notes: Iterable
     if plan.source and not plan.is_running:
         lines += [f"Start from {plan.source}, which has:", *(f"  {part}" for part in _gtid_lines(survey, plan.source))]
     if plan.refusals:
-        return "\n".join([*lines, *_section("Refused:", plan.refusals), *notes])
+        choices = [line for choice in plan.choices for line in _choice(survey.cluster, namespace, *choice)]
+        return "\n".join([*lines, *_section("Refused:", plan.refusals), *choices, *notes])
     lines += numbered([*(action.text for action in plan.actions), "write through the Router"])
+    lines += _section("Spreads to all members:", plan.spreads)
     lines += _section("Could be lost:", plan.losses)
-    return "\n".join([*lines, *rebuild_commands(survey.cluster, plan.outsiders), *notes])
+    return "\n".join([*lines, *rebuild_commands(survey.cluster, plan.outsiders, namespace), *notes])
 
 
 def describe_result(headline: str, actions: list[str], losses: list[str], commands: list[str]) -> str:
@@ -30,14 +33,32 @@ def describe_result(headline: str, actions: list[str], losses: list[str], comman
     return "\n".join([*wrapped(headline), *done, *_section("Could be lost:", losses), *commands])
 
 
-def rebuild_commands(cluster: str, outsiders: Iterable[Outsider]) -> list[str]:
+def rebuild_commands(cluster: str, outsiders: Iterable[Outsider], namespace: str = "") -> list[str]:
     """Return the lines that name each member that stays out of the group, and the command that rebuilds it."""
     lines = []
     for each in outsiders:
         accept = f" -p accept={each.accept}" if each.accept else ""
         lines += wrapped(f"{each.pod} stays out: {each.reason}. To replace its data, run:")
-        lines.append(f"  tiphys submit rebuild-member -p cluster={cluster} -p member={each.pod}{accept} --wait")
+        lines.append(_command("rebuild-member", cluster, namespace, f"-p member={each.pod}{accept}"))
     return lines
+
+
+def _choice(cluster: str, namespace: str, request: Request, plan: Plan) -> list[str]:
+    """Describe the result of starting from one server. The command is shown only if it would not be refused."""
+    effects = [f"spreads to all members: {each}" for each in plan.spreads]
+    effects += [f"not kept: {each}" for each in plan.losses]
+    lines = _section(f"With from={request.winner}:", effects)
+    if plan.refusals:
+        return lines
+    accept = " -p accept=unreachable" if request.accept_unreachable else ""
+    fenced = f" -p fenced={','.join(sorted(request.fenced))}" if request.fenced else ""
+    parameters = f"-p from={request.winner}{accept}{fenced} -p dry-run=false"
+    return [*lines, _command("repair-cluster", cluster, namespace, parameters)]
+
+
+def _command(runbook: str, cluster: str, namespace: str, parameters: str) -> str:
+    scope = f" -n {namespace}" if namespace else ""
+    return f"  tiphys submit {runbook}{scope} -p cluster={cluster} {parameters} --wait"
 
 
 def _member(survey: Survey, pod: str) -> str:
@@ -50,6 +71,8 @@ def _member(survey: Survey, pod: str) -> str:
     parts.append(counted(len(status.held), "transaction"))
     if unapplied := status.received - status.executed:
         parts.append(f"{len(unapplied):,} of them not applied yet")
+    if errant := find_errant(survey, pod):
+        parts.append(f"errant: {describe_gtids(errant)}")
     if not status.single_primary:
         parts.append("multi-primary mode")
     parts += [f"replication channel {name!r}" for name in status.channels]
