@@ -17,6 +17,7 @@ from steps.cluster.write_check import prove_write
 from steps.core.errors import Refused, StepError, Temporary, TimedOut, VerdictFail
 from steps.core.log import log
 from steps.core.polling import now, poll
+from steps.core.report.text import wrapped
 from steps.runbooks.repair_cluster.wording import describe_result, rebuild_commands
 
 LOOK_SECONDS = 0.5
@@ -151,7 +152,9 @@ class Repair:
         self._held.save(state)
 
     def _record_losses(self, survey: Survey, plan: Plan) -> None:
-        """Store the losses of a restart for the summary, also if the operator carries the restart out."""
+        """Store what a restart loses or spreads for the summary, also if the operator carries the restart out."""
+        if plan.spreads and not self._saved("spreads"):
+            self._held.save({"spreads": list(plan.spreads)})
         if not plan.is_running and not set(plan.losses) <= set(self._saved("losses")):
             unchecked = sorted({*self._saved("unchecked"), *survey.absent})
             self._held.save(
@@ -208,7 +211,8 @@ class Repair:
         )
         if recovering := _recovering(survey):
             headline += f" Still catching up: {', '.join(recovering)}."
-        lines = rebuild_commands(survey.cluster, [*plan.outsiders, *failed])
+        lines = [line for each in self._saved("spreads") for line in wrapped(f"Spread to all members: {each}.")]
+        lines += rebuild_commands(survey.cluster, [*plan.outsiders, *failed], self._surveyor.kube.namespace)
         for pod in self._saved("unchecked"):
             if pod in survey.absent:
                 lines.append(f"Rebuild {pod} even if it starts again: it could rejoin with different data.")
