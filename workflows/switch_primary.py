@@ -17,7 +17,8 @@ sends writes to it.
 
 Test clients write during the switch to measure how long writes stop. The switch is refused if the group is not healthy
 enough, if it is in multi-primary mode, or if a drill or another runbook is active. `dry-run` shows which member would
-be chosen, and why.
+be chosen, and why. A member whose transactions differ from the primary's is promoted only if you name it and set
+`accept=divergence`.
 """
 
 

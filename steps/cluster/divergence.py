@@ -24,11 +24,11 @@ Evidence = Mapping[tuple[str, str], tuple[int, int]]
 ADVICE = (
     "first back up each member (run backup with allow-diverged=true and server=POD), so that no data is lost. Then "
     "compare the data and decide which member is correct. If that member is not the primary, promote it with "
-    "switch-primary. Clients then no longer see rows that only the old primary has. If one member is wrong, run "
-    "rebuild-member with accept=divergence, which permanently deletes any data that only that member has. If several "
-    "members are wrong, a rebuilt member may be cloned from one of them. In that case, stop the application and "
-    "restore a new backup of the correct member into a new cluster, which omits any data that only the other members "
-    "have"
+    "switch-primary, to=POD and accept=divergence. Clients then no longer see rows that only the old primary has. If "
+    "one member is wrong, run rebuild-member with accept=divergence, which permanently deletes any data that only that "
+    "member has. If several members are wrong, a rebuilt member may be cloned from one of them. In that case, stop the "
+    "application and restore a new backup of the correct member into a new cluster, which omits any data that only the "
+    "other members have"
 )
 
 

@@ -11,7 +11,8 @@ metadata:
 
       Test clients write during the switch to measure how long writes stop. The switch is refused if the group is not healthy
       enough, if it is in multi-primary mode, or if a drill or another runbook is active. `dry-run` shows which member would
-      be chosen, and why.
+      be chosen, and why. A member whose transactions differ from the primary's is promoted only if you name it and set
+      `accept=divergence`.
     workflows.argoproj.io/description: Makes another member the primary.
     workflows.argoproj.io/title: Switch primary
   labels:
@@ -23,7 +24,7 @@ spec:
       - name: cluster
         description: Name of the InnoDBCluster.
       - name: to
-        description: Pod of the new primary. If empty, the step chooses a member that is ONLINE, caught up and on a healthy node. The highest group_replication_member_weight wins, and the lowest lag breaks a tie.
+        description: Pod of the new primary. If empty, the step chooses a member that is ONLINE, caught up, not diverged and on a healthy node. The highest group_replication_member_weight wins, and the lowest lag breaks a tie.
         value: ''
       - name: measure
         description: Run test clients that write through the Router during the switch, to measure write downtime and detect lost writes. Their rows in the table tiphys.ledger are deleted afterwards.
@@ -52,6 +53,9 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: accept
+        description: 'Loss to accept. divergence: promote the member named in to although its transactions differ from the primary''s. Clients then no longer see the rows that it lacks. Cannot be set through a webhook.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: switch-primary-gate
@@ -147,6 +151,7 @@ spec:
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--accept={{inputs.parameters.accept}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -197,6 +202,7 @@ spec:
           - name: transaction-seconds
           - name: timeout-seconds
           - name: dry-run
+          - name: accept
           - name: can-ask
             value: "false"
       outputs:
@@ -458,6 +464,8 @@ spec:
                   value: '{{workflow.parameters.timeout-seconds}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
             template: switch-primary

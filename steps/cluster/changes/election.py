@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.cluster.topology import QUEUES_SQL, Member, Topology
@@ -24,7 +25,7 @@ def choose_primary(
 
     Among the members that are caught up, the highest weight wins, then the shortest applier queue, then the lowest pod
     ordinal. If none is caught up, the shortest queue wins, because a new primary accepts no writes until it has applied
-    its queue.
+    its queue. The caller must first remove the unsound members (see `soundness`).
 
     Args:
         weights: Member weight by pod name. A missing weight counts as MySQL's default.
@@ -50,6 +51,32 @@ def election_weights(topology: Topology, credentials: Credentials) -> dict[str, 
             except StepError as error:
                 log("weight-read-failed", pod=member.pod, why=str(error))
     return weights
+
+
+@contextmanager
+def temporary_weights(topology: Topology, credentials: Credentials, weights: Mapping[str, int]) -> Iterator[None]:
+    """Give the members in `weights`, by pod name, those election weights during the block. They are not persisted."""
+    with ExitStack() as restore:
+        for member in topology.members:
+            if member.pod in weights:
+                previous = _set_weight(member, credentials, weights[member.pod])
+                restore.callback(_restore_weight, member, credentials, previous)
+        yield
+
+
+def _set_weight(member: Member, credentials: Credentials, weight: int) -> int:
+    """Set a member's weight, and return the previous one."""
+    with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
+        previous = int(query(connection, WEIGHT_SQL)[0][0])
+        query(connection, "SET GLOBAL group_replication_member_weight = %s", [weight])
+    return previous
+
+
+def _restore_weight(member: Member, credentials: Credentials, weight: int) -> None:
+    try:
+        _set_weight(member, credentials, weight)
+    except StepError as error:
+        log("warning-given", message=f"Set group_replication_member_weight back to {weight} on {member.pod}: {error}")
 
 
 def applier_queues(observer: Member, credentials: Credentials) -> dict[str, int]:

@@ -15,7 +15,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound, TooManyRequests, Unreachable
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
-from steps.cluster.changes.election import applier_queues, election_weights
+from steps.cluster.changes.election import DEFAULT_WEIGHT, applier_queues, election_weights, temporary_weights
 from steps.cluster.changes.rejoin import why_not_rejoined
 from steps.cluster.changes.restart_plan import (
     SERVER_CONTAINER,
@@ -29,6 +29,7 @@ from steps.cluster.changes.restart_plan import (
     server_instance,
 )
 from steps.cluster.changes.set_primary import move_primary
+from steps.cluster.changes.soundness import switch_refusals, unsound_members
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.topology import Topology
@@ -119,7 +120,8 @@ def restart(
             UNRECOVERABLE_SECONDS, the wait for that pod fails early.
 
     Raises:
-        Refused: The quorum would be at risk, or a disruption budget blocks an eviction. Earlier restarts are complete.
+        Refused: The quorum would be at risk, a disruption budget blocks an eviction, or only unsound members could
+            become the primary. Earlier restarts are complete.
         MemberNotRejoined: A member did not rejoin within its timeout.
         VerdictAborted: `stop_reason` returned a reason.
     """
@@ -143,6 +145,8 @@ class _RollingRestart:
         self._unrecoverable = unrecoverable
         self._first_primary = ""
         self._group_elects = False
+        self._unsound: dict[str, str] = {}
+        self._election_weights: dict[str, int] = {}
 
     def run(self) -> None:
         """Restart the remaining servers one at a time."""
@@ -160,14 +164,14 @@ class _RollingRestart:
             if set(remaining) == {primary.pod} and snapshot.topology.secondaries and not self._group_elects:
                 self._switch(snapshot.topology, remaining)
                 continue
+            if number == 0 and primary.pod in remaining:
+                # A rejoin ends a shift but not its damage, and on a busy cluster the evidence is soon too old to find.
+                self._unsound |= unsound_members(snapshot.topology, self._credentials)
             number += 1
             weights = election_weights(snapshot.topology, self._credentials)
-            self._restart_server(
-                remaining[restart_order(remaining, snapshot.topology, weights)[0]],
-                snapshot.topology,
-                number,
-                number - 1 + len(remaining),
-            )
+            server = remaining[restart_order(remaining, snapshot.topology, weights)[0]]
+            with temporary_weights(snapshot.topology, self._credentials, self._election_weights):
+                self._restart_server(server, snapshot.topology, number, number - 1 + len(remaining))
 
     def _record_identities(self, snapshot: ClusterSnapshot) -> None:
         """Record each server's pod UID or container ID, so that a changed ID reveals a restart.
@@ -237,11 +241,15 @@ class _RollingRestart:
         return wait_until(self._kube, self._cluster, self._credentials, unmet_or_stopped, what=goal, deadline=deadline)
 
     def _switch(self, topology: Topology, remaining: Collection[str]) -> None:
-        """Switch the primary to the best candidate among the members that were already restarted."""
+        """Switch the primary to the best sound candidate among the members that were already restarted."""
         assert topology.primary is not None
         old_primary = topology.primary.pod
+        self._unsound |= unsound_members(topology, self._credentials)
+        restarted = {member.pod: member for member in topology.secondaries if member.pod not in remaining}
+        if reasons := switch_refusals(self._kube.namespace, self._cluster, restarted, self._unsound):
+            raise Refused(f"Stopped before the restart of the primary {old_primary}: {'; '.join(reasons)}.")
+        candidates = [member for pod, member in restarted.items() if pod not in self._unsound]
         queued = applier_queues(topology.primary, self._credentials)
-        candidates = [member for member in topology.secondaries if member.pod not in remaining]
         new_primary = preferred_primary(candidates, election_weights(topology, self._credentials), queued)
         self._on_progress(RestartEvent("switching", new_primary, old_primary))
         started = time.monotonic()
@@ -255,6 +263,8 @@ class _RollingRestart:
             # The group elects a new primary as soon as the old one has shut down cleanly.
             log("primary-switch-failed", pod=new_primary, was=old_primary, why=str(error))
             self._group_elects = True
+            if self._unsound:
+                self._election_weights = {**dict.fromkeys(self._unsound, 0), new_primary: DEFAULT_WEIGHT}
             return
         self._on_progress(RestartEvent("switched", new_primary, old_primary, seconds=time.monotonic() - started))
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.cluster.changes.election import applier_queues, choose_primary, election_weights
+from steps.cluster.changes.soundness import DIVERGENCE, promotion_refusals, unsound_members, without
 from steps.cluster.client import Kube
 from steps.cluster.group_mode.plan import Mode, numbering
 from steps.cluster.group_mode.survey import inspect_group
@@ -61,7 +62,8 @@ def to_single(
 
     Args:
         note: The cluster's multi-primary record, if it has one.
-        preferred: Pod of the new primary. If empty, the previous primary is used, or else the best member.
+        preferred: Pod of the new primary. If empty, the previous primary is used if it is sound, or else the best
+            sound member.
         seconds: Timeout for the switch.
 
     Returns:
@@ -73,13 +75,35 @@ def to_single(
     """
     topology = read_topology(kube, cluster, credentials=credentials)
     if topology.primary is None or inspect_group(topology, credentials).mode is not Mode.SINGLE:
-        chosen = choose(topology, credentials, preferred or (note.primary if note else ""))
+        sound = topology if preferred else without(topology, unsound_members(topology, credentials))
+        # If no member is sound, a rollback must still end the mode, because every member accepts writes until then.
+        chosen = choose(sound if sound.online else topology, credentials, preferred or (note.primary if note else ""))
         _switch_mode(chosen, credentials, TO_SINGLE, (chosen.id,), seconds)
         topology = _wait(kube, cluster, credentials, Mode.SINGLE, chosen.pod, seconds)
     if note is not None:
         _restore_auto_increment(topology, credentials, note.numbers)
     multi_primary.remove(kube, cluster)
     return topology
+
+
+def divergence_refusals(
+    namespace: str, topology: Topology, credentials: Credentials, mode: Mode, preferred: str, needed: Sequence[str]
+) -> list[str]:
+    """Return a refusal if the switch would make an unsound member a primary.
+
+    Args:
+        preferred: Pod that the user named as the primary, or an empty string.
+        needed: The other acceptances that the switch needs.
+    """
+    unsound = unsound_members(topology, credentials)
+    if mode is Mode.MULTI:
+        advice = "Multi-primary mode makes every member a primary, so run check-cluster and repair it first"
+        return [f"{pod} {why}. {advice}" for pod, why in unsound.items()]
+    online = [member.pod for member in topology.members if member.state == "ONLINE" and member.address]
+    accept = ",".join([DIVERGENCE, *needed])
+    parameters = f"-p cluster={topology.cluster} -p mode={mode.value} -p primary={{pod}} -p accept={accept}"
+    candidates = [preferred] if preferred else online
+    return promotion_refusals(candidates, unsound, f"set-topology -n {namespace} {parameters}")
 
 
 def choose(topology: Topology, credentials: Credentials, preferred: str) -> Member:

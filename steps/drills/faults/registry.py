@@ -10,7 +10,9 @@ from typing import Any
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.changes.election import applier_queues, choose_primary, election_weights
+from steps.cluster.changes.soundness import switch_refusals, unsound_members, without
 from steps.cluster.topology import Topology
+from steps.core.errors import Refused
 from steps.drills.faults.evidence import (
     Evidence,
     Proof,
@@ -41,8 +43,13 @@ class Switchover(Fault):
     def preferred_primary(self, context: FaultContext, topology: Topology) -> str:
         """Return the ID of the ONLINE secondary that switch-primary would rank highest."""
         assert topology.primary is not None
+        unsound = unsound_members(topology, context.credentials)
+        secondaries = [member.pod for member in topology.secondaries]
+        if reasons := switch_refusals(context.kube.namespace, context.cluster, secondaries, unsound):
+            raise Refused.because(reasons)
+        sound = without(topology, unsound).secondaries
         weights = election_weights(topology, context.credentials)
-        chosen = choose_primary(topology.secondaries, weights, applier_queues(topology.primary, context.credentials))
+        chosen = choose_primary(sound, weights, applier_queues(topology.primary, context.credentials))
         assert chosen is not None  # `group_preconditions` has checked that there is an ONLINE secondary.
         return chosen.id
 

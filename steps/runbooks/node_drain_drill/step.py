@@ -202,6 +202,7 @@ def drain_preflight(
     inventory = inspect_node(kube, cluster, facts.topology, requested)
     fault = DrainNode(inventory, requested)
     require_safe(facts, fault)
+    fault.preferred_primary(context, facts.topology)  # Refuses a switchover if only unsound members could take over.
     resource = with_declared(kube, kube.cluster(cluster))
     backups = judge_backups(backup_status(resource, read_backups([resource])))
     description = plan(

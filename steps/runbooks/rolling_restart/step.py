@@ -19,6 +19,7 @@ from steps.cluster.changes.frame import (
 )
 from steps.cluster.changes.restart import RestartEvent, identities, reasons_not_to_restart, restart
 from steps.cluster.changes.restart_plan import Method, Plan, RestartOptions, ceil_to_second, plan, server_instance
+from steps.cluster.changes.soundness import handover_refusals
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.hold import hold_lock, interrupted_run, lock_refusals
@@ -184,6 +185,8 @@ def rolling_restart(
     )
     log("plan-made", cluster=cluster, plan=str(restart_plan), began=format_time(started), taken_up=resumed)
     reasons = [] if resumed else refusals(snapshot, workflow, measure=measure, allow_outage=allow_outage)
+    if restart_plan.primary in restart_plan.order and not (resumed or reasons):
+        reasons = handover_refusals(kube.namespace, snapshot.topology, credentials)
     planned = _outputs(kube, credentials, run, describe_dry_run(restart_plan, reasons, cluster)) if dry_run else None
     if reasons:
         raise Refused.because(reasons, planned)

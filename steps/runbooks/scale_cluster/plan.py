@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from steps.cluster.changes.election import choose_primary
+from steps.cluster.changes.soundness import switch_refusals
 from steps.cluster.operator.old_volumes import MOST_SERVERS
 from steps.cluster.spec.innodbcluster import claim_name, even_count_warning, pod_name
 from steps.cluster.topology import Topology
@@ -60,6 +61,7 @@ class CurrentSize:
         weights: Member weight by pod name. Needed only if the primary is removed.
         queued: Applier queue length by member ID. Needed only if the primary is removed.
         unchecked: Claims whose data is not known to be on other members. Those of earlier servers are never deleted.
+        unsound: Why a member must not become the primary, by pod name. Needed only if the primary is removed.
     """
 
     servers: int
@@ -69,6 +71,8 @@ class CurrentSize:
     weights: Mapping[str, int] = field(default_factory=dict)
     queued: Mapping[str, int] = field(default_factory=dict)
     unchecked: Sequence[str] = ()
+    unsound: Mapping[str, str] = field(default_factory=dict)
+    namespace: str = ""
 
 
 def describe(scale_plan: Plan, *, dry_run: bool) -> str:
@@ -126,9 +130,12 @@ def plan(
         actions.append(Action("add-server", count, pod_name(cluster, count - 1)))
     removed = [pod_name(cluster, ordinal) for ordinal in range(target, current.servers)]
     if removed and topology.primary and topology.primary.pod in removed:
-        new_primary = next_primary(topology, removed, current.weights, current.queued)
+        new_primary = next_primary(topology, [*removed, *current.unsound], current.weights, current.queued)
+        remaining = [member.pod for member in topology.secondaries if member.pod not in removed]
         if new_primary:
             actions.append(Action("move-primary", current.servers, new_primary))
+        elif reasons := switch_refusals(current.namespace, cluster, remaining, current.unsound):
+            refusals += reasons
         else:
             refusals.append("none of the remaining members is ONLINE, so none can become the primary")
     for count in range(current.servers - 1, target - 1, -1):

@@ -17,6 +17,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
 from steps.cluster.changes.election import applier_queues, election_weights
 from steps.cluster.changes.set_primary import move_primary
+from steps.cluster.changes.soundness import unsound_members
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.config import partial_revokes
 from steps.cluster.credentials import root_credentials
@@ -196,6 +197,7 @@ def _current(kube: Kube, snapshot: ClusterSnapshot) -> CurrentSize:
         topology=snapshot.topology,
         claims=list(claims),
         unchecked=[name for name, uid in claims.items() if annotations.get(removal.checked_annotation(name)) != uid],
+        namespace=kube.namespace,
     )
 
 
@@ -204,7 +206,7 @@ def _claim_uids(kube: Kube) -> dict[str, str]:
 
 
 def _with_election_inputs(current: CurrentSize, credentials: Credentials, servers: int | None) -> CurrentSize:
-    """Return `current`, with member weights and applier queue lengths added if the primary is to be removed.
+    """Return `current`, with weights, applier queues and unsound members added if the primary is to be removed.
 
     The primary is removed if its pod is not among the first `servers` pods.
     """
@@ -214,7 +216,8 @@ def _with_election_inputs(current: CurrentSize, credentials: Credentials, server
     if topology.primary.pod not in [pod_name(topology.cluster, ordinal) for ordinal in range(servers, current.servers)]:
         return current
     weights = election_weights(topology, credentials)
-    return replace(current, weights=weights, queued=applier_queues(topology.primary, credentials))
+    unsound = unsound_members(topology, credentials)
+    return replace(current, weights=weights, queued=applier_queues(topology.primary, credentials), unsound=unsound)
 
 
 def _log_plan(scale_plan: Plan, cluster: str) -> None:

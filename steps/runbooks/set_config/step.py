@@ -18,6 +18,7 @@ from steps.cluster.changes.frame import (
 )
 from steps.cluster.changes.restart import reasons_not_to_restart
 from steps.cluster.changes.restart_plan import Method, server_instance, too_few_servers
+from steps.cluster.changes.soundness import handover_refusals
 from steps.cluster.client import Kube
 from steps.cluster.config import stored as cluster_config
 from steps.cluster.credentials import root_credentials
@@ -115,6 +116,7 @@ def set_config(
         ]
     if config_survey.plan.restarts:
         guards += snapshot.cluster_set.switch_refusals(cluster)
+        guards += [] if resumed else handover_refusals(kube.namespace, snapshot.topology, credentials)
     if any(setting.name == TRANSACTION_LIMIT for setting in requested or ()):
         guards += snapshot.cluster_set.replica_refusals(cluster, f"MySQL Shell keeps {TRANSACTION_LIMIT} at 0: omit it")
     log("plan-made", cluster=cluster, changes=_changed_names(config_survey.plan), restarts=config_survey.plan.restarts)

@@ -10,6 +10,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.cluster.changes.election import election_weights
 from steps.cluster.changes.restart_plan import RestartOptions, plan, server_instance, too_few_servers
 from steps.cluster.changes.revisions import outdated_pods, update_revision
+from steps.cluster.changes.soundness import handover_refusals
 from steps.cluster.client import Kube
 from steps.cluster.config import stored
 from steps.cluster.health.read_servers import read_server
@@ -76,6 +77,7 @@ def survey(
     if change.restarts:
         refusals += [] if options.allow_outage else too_few_servers(topology.expected)
         refusals += snapshot.cluster_set.switch_refusals(cluster)
+        refusals += handover_refusals(kube.namespace, topology, credentials)
         refusals += quota_refusals(read_quotas(kube), len(servers), running, change.resources or {})
     if change.pool and change.pool != request.pool:
         warnings.append(f"the buffer pool is rounded up to {format_amount('memory', change.pool)}, in whole chunks.")

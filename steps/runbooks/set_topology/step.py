@@ -18,11 +18,12 @@ from steps.cluster.changes.frame import (
     refuse_if_stopped,
     wrapped,
 )
+from steps.cluster.changes.soundness import DIVERGENCE
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.group_mode.plan import ACCEPTABLE, Finding, GroupInventory, Mode, findings, numbering, unaccepted
 from steps.cluster.group_mode.survey import inspect_group
-from steps.cluster.group_mode.switch import roles, to_multi, to_single
+from steps.cluster.group_mode.switch import divergence_refusals, roles, to_multi, to_single
 from steps.cluster.locks import cluster_lock, multi_primary
 from steps.cluster.locks.hold import expiry_time
 from steps.cluster.options import accepted_findings, finding_names
@@ -80,7 +81,7 @@ class SetTopologyOutputs:
     "stopped. If empty, the mode lasts until you run set-topology with mode=single-primary. In multi-primary mode, "
     "Oracle's operator cannot rejoin failed members.",
 )
-@findings_option(ACCEPT, ACCEPTABLE)
+@findings_option(ACCEPT, [*ACCEPTABLE, DIVERGENCE])
 @option(
     "--timeout-seconds",
     type=click.IntRange(5, 3600),
@@ -129,6 +130,9 @@ def set_topology(
         *(snapshot.pending.reasons() if is_multi else ()),
         *(str(finding) for finding in unaccepted(obstacles, accepted)),
     ]
+    if group.mode is not target and not (primary and DIVERGENCE in accepted):
+        needed = [finding.name for finding in obstacles if finding.acceptable]
+        reasons += divergence_refusals(kube.namespace, group.topology, credentials, target, primary or "", needed)
     if lock is not None:
         reasons.insert(0, cluster_lock.locked_message(cluster, lock))
     log_obstacles(obstacles, accepted)
@@ -257,8 +261,8 @@ def _outputs(
 
 
 def parse_accepted(accept: str | None) -> list[str]:
-    """Parse the `accept` parameter into finding names. Raise BadParameters if one is not in `ACCEPTABLE`."""
-    return accepted_findings(accept, ACCEPTABLE)
+    """Parse the `accept` parameter into finding names. Raise BadParameters if one cannot be accepted."""
+    return accepted_findings(accept, [*ACCEPTABLE, DIVERGENCE])
 
 
 def parse_lifetime(lifetime: str) -> int:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
@@ -21,18 +22,20 @@ from steps.cluster.changes.frame import (
     refuse_if_stopped,
 )
 from steps.cluster.changes.set_primary import move_primary, require_settled
+from steps.cluster.changes.soundness import DIVERGENCE, switch_refusals, unsound_members
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.health.read_facts import read_route
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.hold import hold_lock, interrupted_run
+from steps.cluster.options import accepted_findings, finding_names
 from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.options import workflow as workflow_option
 from steps.cluster.primary import primary_session
 from steps.cluster.topology import Topology, read_topology
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.declare import option, parameter, step, target_options
-from steps.core.errors import Refused, StepError, Temporary, TimedOut, VerdictFail
+from steps.core.errors import BadParameters, Refused, StepError, Temporary, TimedOut, VerdictFail
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import poll
@@ -76,8 +79,8 @@ class SwitchPrimaryOutputs:
     "--to",
     type=OBJECT_NAME,
     default=None,
-    help="Pod of the new primary. If empty, the step chooses a member that is ONLINE, caught up and on a healthy "
-    "node. The highest group_replication_member_weight wins, and the lowest lag breaks a tie.",
+    help="Pod of the new primary. If empty, the step chooses a member that is ONLINE, caught up, not diverged "
+    "and on a healthy node. The highest group_replication_member_weight wins, and the lowest lag breaks a tie.",
 )
 @option(
     "--measure",
@@ -102,6 +105,13 @@ class SwitchPrimaryOutputs:
     "to send writes to the new primary.",
 )
 @dry_run_option
+@option(
+    "--accept",
+    type=finding_names(DIVERGENCE),
+    default=None,
+    help="Loss to accept. divergence: promote the member named in to although its transactions differ from the "
+    "primary's. Clients then no longer see the rows that it lacks. Cannot be set through a webhook.",
+)
 def switch_primary(
     namespace: str,
     cluster: str,
@@ -113,8 +123,12 @@ def switch_primary(
     transaction_seconds: int,
     timeout_seconds: int,
     dry_run: bool,
+    accept: str | None = None,
 ) -> SwitchPrimaryOutputs:
     """Make another member the primary, verify that the majority agrees, and wait until every Router follows."""
+    accepted = accepted_findings(accept, [DIVERGENCE])
+    if accepted and not to:
+        raise BadParameters(f"accept={DIVERGENCE} applies only to a member that you name. Set to=POD, or omit accept.")
     stop_reason = stop_on_sigterm()
     kube = client.connect(namespace)
     resource = kube.cluster(cluster)
@@ -124,11 +138,15 @@ def switch_primary(
     lock = cluster_lock.read(resource)
     interrupted = interrupted_run(resource, workflow, NAME)
     reasons = refusals(snapshot.topology, lock, workflow, snapshot.ready_routers if measure else None)
+    target = str(interrupted.previous_state.get("to") or "") or to if interrupted is not None else to
+    contenders = [member.pod for member in snapshot.topology.secondaries if target in (None, member.pod)]
+    unsound = unsound_members(snapshot.topology, credentials) if contenders and not reasons else {}
+    if not accepted:
+        reasons += switch_refusals(kube.namespace, cluster, contenders, unsound)
     if reasons:
         planned = _outputs_unchanged(snapshot.topology, "", f"{DRY_RUN_REFUSED} {'; '.join(reasons)}")
         raise Refused.because(reasons, planned if dry_run else None)
-    target = str(interrupted.previous_state.get("to") or "") or to if interrupted is not None else to
-    choice = choose(snapshot.topology, candidates(kube, snapshot, credentials), target)
+    choice = choose(snapshot.topology, candidates(kube, snapshot, credentials, unsound), target)
     for warning in choice.warnings:
         log("warning-given", message=warning)
     log("plan-made", cluster=cluster, old=choice.old.pod, new=choice.new.pod, why=choice.why, seen=choice.comparison)
@@ -270,7 +288,9 @@ def describe_routers(routers: int) -> str:
     return f"{count(routers, 'ready Router')} followed" if routers else "no Router was ready"
 
 
-def candidates(kube: Kube, snapshot: ClusterSnapshot, credentials: Credentials) -> list[Candidate]:
+def candidates(
+    kube: Kube, snapshot: ClusterSnapshot, credentials: Credentials, unsound: Mapping[str, str] | None = None
+) -> list[Candidate]:
     """Return every member except the primary, with its weight, applier queue and obstacles."""
     topology = snapshot.topology
     assert topology.primary is not None
@@ -290,6 +310,8 @@ def candidates(kube: Kube, snapshot: ClusterSnapshot, credentials: Credentials) 
             obstacles.append(f"its pod {problem}")
         if member.pod in snapshot.pending.unregistered:
             obstacles.append("it is missing from the cluster metadata, so Routers would not send clients to it")
+        if unsound and member.pod in unsound:
+            obstacles.append(f"it {unsound[member.pod]}")
         if problem := node_problem(kube, node):
             obstacles.append(problem)
         weight = weights.get(member.pod)

@@ -11,6 +11,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.changes.election import election_weights
 from steps.cluster.changes.restart import reasons_not_to_restart
 from steps.cluster.changes.restart_plan import SERVER_CONTAINER, restart_order, too_few_servers
+from steps.cluster.changes.soundness import handover_refusals
 from steps.cluster.client import Kube
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.operator import version as operator_version
@@ -139,6 +140,8 @@ def preflight(
     routers = tags(snapshot.routers, ROUTER_CONTAINER)
     if order and not request.allow_outage:
         reasons += too_few_servers(snapshot.topology.expected)
+    if snapshot.topology.primary and snapshot.topology.primary.pod in order:
+        reasons += handover_refusals(kube.namespace, snapshot.topology, credentials)
     backup, missing = _backup(cluster, kube.namespace, request, backups, path.current)
     if missing and not request.make_backup and order:
         reasons.append(missing)
