@@ -3,12 +3,14 @@
 import re
 import shlex
 import threading
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
+from apiserver_help import object_of
 from binlog_help import sql
-from divergence_help import catch_up, commit_empty, executed, insert, next_gtid, on_secondary, purge, stopped
+from divergence_help import catch_up, commit_empty, executed, insert, on_secondary, purge, stopped
 from group_cluster import kube as kube  # Imported as a pytest fixture.
 from group_cluster import place as place  # Imported as a pytest fixture.
 from group_kubelet import primary
@@ -26,10 +28,14 @@ from steps.cluster.topology import read_topology
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import Switchover
+from steps.runbooks.node_drain_drill.step import drain_preflight
 from steps.runbooks.rolling_restart.step import rolling_restart
 from steps.runbooks.scale_cluster.step import scale_cluster
+from steps.runbooks.set_config.step import set_config
+from steps.runbooks.set_resources.step import set_resources
 from steps.runbooks.set_topology.step import set_topology
 from steps.runbooks.switch_primary.step import switch_primary
+from steps.runbooks.upgrade_cluster.step import check_upgrade
 
 pytestmark = pytest.mark.timeout(900)
 HIT = "UPDATE shop.hits SET n = n + 1"
@@ -48,7 +54,7 @@ def shop(group, monkeypatch):
     yield
     sql(group[0], "SELECT group_replication_switch_to_single_primary_mode(@@server_uuid)")
     sql(group[0], "SELECT group_replication_set_as_primary(@@server_uuid)", "DROP SCHEMA shop")
-    catch_up(group)
+    eventually(lambda: not any(sql(server, "SHOW SCHEMAS LIKE 'shop'") for server in group))
     if any(executed(server) != executed(group[0]) for server in group):
         for server in group[1:]:
             sql(server, "STOP GROUP_REPLICATION", "RESET REPLICA ALL FOR CHANNEL 'group_replication_applier'")
@@ -86,24 +92,32 @@ def shift(group, number):
 def diverge(group, number):
     """Make a member skip a row, and leave its GTID set equal to the primary's."""
     with stopped(group, number):
-        on_secondary(group[number], *commit_empty(next_gtid(group[0])))
+        before = executed(group[0])
         sql(group[0], insert())
+        on_secondary(group[number], *commit_empty(executed(group[0]) - before))
     catch_up(group)
 
 
 def add_errant(server):
-    on_secondary(server, "CREATE TABLE IF NOT EXISTS shop.hits (id INT PRIMARY KEY)")
+    """Give an ONLINE secondary a GTID that no other member has. A logged transaction would be sent to the group."""
+    gtid = f"{uuid.uuid4()}:1"
+    on_secondary(server, "SET sql_log_bin = 0", *commit_empty(gtid))
+    assert gtid in str(executed(server))
+
+
+def run_step(step, *arguments):
+    return step.function(**step.make_context(step.name, ["--workflow=run-1", *arguments]).params)
 
 
 def run_advice(error):
     """Run the command in an error message, with the step's own parser and defaults."""
     (command,) = re.findall(r"`tiphys submit (.*?) --wait`", str(error))
     template, *words = shlex.split(command)
-    arguments = ["--workflow=advised"]
+    arguments = []
     for flag, value in zip(words[::2], words[1::2], strict=True):
         arguments.append({"-n": f"--namespace={value}", "-p": f"--{value}"}[flag])
     step = {"switch-primary": switch_primary, "set-topology": set_topology}[template]
-    return step.function(**step.make_context(template, arguments).params)
+    return run_step(step, *arguments)
 
 
 def set_mode(mode, primary=None, *, dry_run=False):
@@ -206,6 +220,25 @@ def test_runs_are_refused_if_only_unsound_members_could_take_over(kube, group):
         restart_choice(kube)
     assert primary(kube) == "demo-0"
     assert run_advice(refused.value).new_primary == primary(kube) == "demo-1"
+
+
+def test_runbooks_that_restart_or_drain_refuse_in_their_dry_run(kube, group):
+    containers = [{"name": "mysql", "image": "localhost/host:1"}]
+    template = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": containers}}
+    spec = {"selector": {"matchLabels": {"a": "b"}}, "serviceName": "demo", "template": template}
+    kube.create("statefulsets", object_of("StatefulSet", "demo", "apps/v1", spec=spec))
+    kube.create("configmaps", object_of("ConfigMap", "demo-initconf", data={"99-extra.cnf": ""}))
+    kube.patch("innodbclusters", "demo", {"metadata": {"labels": {"tiphys.dev/drills": "allowed"}}})
+    add_errant(group[1])
+    add_errant(group[2])
+    for step, *arguments in (
+        (set_config, "--settings=innodb_read_io_threads=7"),
+        (set_resources, "--cpu=2"),
+        (check_upgrade, "--version=9.7.4", "--backup-max-age=0"),
+        (drain_preflight, "--switchover-first=true"),
+    ):
+        with pytest.raises(Refused, match="nothing was changed: .*-p to=demo-1 -p accept=divergence"):
+            run_step(step, "--namespace=tiphys", "--cluster=demo", "--dry-run=true", *arguments)
 
 
 def test_scale_cluster_skips_an_unsound_member_or_refuses(kube, group):
