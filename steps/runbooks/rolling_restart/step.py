@@ -12,6 +12,7 @@ from steps.cluster.restarts import restart_plan
 from steps.cluster.restarts.election import election_weights
 from steps.cluster.restarts.restart import identities, reasons_not_to_restart, restart
 from steps.cluster.restarts.restart_plan import Method, RestartOptions, server_instance
+from steps.cluster.restarts.soundness import handover_refusals
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
@@ -97,9 +98,12 @@ class RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutputs
         original = identities(pending, self.restart_options.method)
         self.restart_options = replace(self.restart_options, original_identities=original)
         refusals = reasons_not_to_restart(self.snapshot, allow_outage=options.allow_outage)
+        refusals += self.snapshot.cluster_set.switch_refusals(self.cluster)
+        if self.restarts.primary in self.restarts.order and not refusals:
+            refusals = handover_refusals(options.namespace, self.snapshot.topology, self.credentials)
         return Plan(
             actions=self.restarts.steps(),
-            refusals=refusals + self.snapshot.cluster_set.switch_refusals(self.cluster),
+            refusals=refusals,
             scope=self.restarts.scope(),
             state={"began": self.began, "method": options.method, "servers": original},
             seconds=600 + sum(self.restarts.seconds.values()),

@@ -16,6 +16,7 @@ from steps.cluster.options import accepted_findings
 from steps.cluster.restarts.election import election_weights
 from steps.cluster.restarts.restart import reasons_not_to_restart
 from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, restart_order, too_few_servers
+from steps.cluster.restarts.soundness import handover_refusals
 from steps.cluster.version_path import Version, lowest, parse, upgrade_path
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import BadParameters, StepError
@@ -139,6 +140,8 @@ def preflight(
     routers = tags(snapshot.routers, ROUTER_CONTAINER)
     if order and not request.allow_outage:
         reasons += too_few_servers(snapshot.topology.expected)
+    if snapshot.topology.primary and snapshot.topology.primary.pod in order:
+        reasons += handover_refusals(kube.namespace, snapshot.topology, credentials)
     backup, missing = _backup(cluster, kube.namespace, request, backups, path.current)
     if missing and not request.make_backup and order:
         reasons.append(missing)
