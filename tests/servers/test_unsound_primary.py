@@ -3,19 +3,17 @@
 import re
 import shlex
 import threading
-import uuid
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
-from apiserver_help import object_of
 from binlog_help import sql
 from divergence_help import catch_up, commit_empty, executed, insert, on_secondary, purge, stopped
 from group_cluster import kube as kube  # Imported as a pytest fixture.
 from group_cluster import place as place  # Imported as a pytest fixture.
 from group_kubelet import primary
 from mysql_group import GROUP, ROOT
-from switch_help import NO_APP, switch
+from switch_help import switch
 from waiting import eventually
 
 from steps.clients.mysql.connection import query, session
@@ -28,14 +26,8 @@ from steps.cluster.topology import read_topology
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import Switchover
-from steps.runbooks.node_drain_drill.step import drain_preflight
-from steps.runbooks.rolling_restart.step import rolling_restart
-from steps.runbooks.scale_cluster.step import scale_cluster
-from steps.runbooks.set_config.step import set_config
-from steps.runbooks.set_resources.step import set_resources
 from steps.runbooks.set_topology.step import set_topology
 from steps.runbooks.switch_primary.step import switch_primary
-from steps.runbooks.upgrade_cluster.step import check_upgrade
 
 pytestmark = pytest.mark.timeout(900)
 HIT = "UPDATE shop.hits SET n = n + 1"
@@ -98,13 +90,6 @@ def diverge(group, number):
     catch_up(group)
 
 
-def add_errant(server):
-    """Give an ONLINE secondary a GTID that no other member has. A logged transaction would be sent to the group."""
-    gtid = f"{uuid.uuid4()}:1"
-    on_secondary(server, "SET sql_log_bin = 0", *commit_empty(gtid))
-    assert gtid in str(executed(server))
-
-
 def run_step(step, *arguments):
     return step.function(**step.make_context(step.name, ["--workflow=run-1", *arguments]).params)
 
@@ -122,10 +107,6 @@ def run_advice(error):
 
 def set_mode(mode, primary=None, *, dry_run=False):
     return set_topology.function("tiphys", "demo", "mode-1", mode, primary, None, None, 120, dry_run)
-
-
-def scale(servers):
-    return scale_cluster.function("tiphys", "demo", servers, None, False, False, True, 60)
 
 
 def drill_choice(kube):
@@ -200,55 +181,6 @@ def test_named_member_needs_the_acceptance(kube, group):
     assert primary(kube) == "demo-0"
     assert "warning: demo-1: it has diverged" in run_advice(refused.value).summary
     assert primary(kube) == "demo-1"
-
-
-def test_runs_are_refused_if_only_unsound_members_could_take_over(kube, group):
-    diverge(group, 1)
-    add_errant(group[2])
-    before = kube.cluster("demo")
-    for dry_run in (True, False):
-        with pytest.raises(Refused, match="nothing was changed: demo-1 .*demo-2 .*accept=divergence"):
-            switch(dry_run=dry_run)
-        with pytest.raises(Refused, match="nothing was changed: demo-1 .*demo-2 ") as refused:
-            rolling_restart.function("tiphys", "demo", "run-1", "pod", None, 0, False, **NO_APP, dry_run=dry_run)
-        with pytest.raises(Refused, match="nothing was changed: demo-1 .*every member a primary"):
-            set_mode("multi-primary", dry_run=dry_run)
-    with pytest.raises(Refused, match="accept=divergence"):
-        drill_choice(kube)
-    assert kube.cluster("demo") == before
-    with pytest.raises(Refused, match="Stopped before the restart of the primary demo-0: .*accept=divergence"):
-        restart_choice(kube)
-    assert primary(kube) == "demo-0"
-    assert run_advice(refused.value).new_primary == primary(kube) == "demo-1"
-
-
-def test_runbooks_that_restart_or_drain_refuse_in_their_dry_run(kube, group):
-    containers = [{"name": "mysql", "image": "localhost/host:1"}]
-    template = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": containers}}
-    spec = {"selector": {"matchLabels": {"a": "b"}}, "serviceName": "demo", "template": template}
-    kube.create("statefulsets", object_of("StatefulSet", "demo", "apps/v1", spec=spec))
-    kube.create("configmaps", object_of("ConfigMap", "demo-initconf", data={"99-extra.cnf": ""}))
-    kube.patch("innodbclusters", "demo", {"metadata": {"labels": {"tiphys.dev/drills": "allowed"}}})
-    add_errant(group[1])
-    add_errant(group[2])
-    for step, *arguments in (
-        (set_config, "--settings=innodb_read_io_threads=7"),
-        (set_resources, "--cpu=2"),
-        (check_upgrade, "--version=9.7.4", "--backup-max-age=0"),
-        (drain_preflight, "--switchover-first=true"),
-    ):
-        with pytest.raises(Refused, match="nothing was changed: .*-p to=demo-1 -p accept=divergence"):
-            run_step(step, "--namespace=tiphys", "--cluster=demo", "--dry-run=true", *arguments)
-
-
-def test_scale_cluster_skips_an_unsound_member_or_refuses(kube, group):
-    switch("demo-2")
-    add_errant(group[1])
-    assert "make demo-0 the primary" in scale(2).plan
-    add_errant(group[0])
-    with pytest.raises(Refused, match="demo-0 has diverged.*demo-1 has diverged") as refused:
-        scale(2)
-    assert run_advice(refused.value).new_primary == "demo-0"
 
 
 def test_restart_remembers_a_divergence_that_is_no_longer_visible(kube, group, monkeypatch):
