@@ -13,6 +13,7 @@ PYTEST := pytest -p no:rerunfailures
 CI_PYTEST := timeout --foreground --verbose --signal=TERM --kill-after=3m 40m \
 	pytest --reruns 1 --rerun-show-tracebacks --max-suite-reruns 2 --durations 10
 RERUNS := $(CURDIR)/$(VENV)/reruns
+SKIPS := $(CURDIR)/$(VENV)/skips
 # More workers than cores, because server tests mostly wait. tests/servers/conftest.py groups and orders the files.
 WORKERS ?= 4
 GROUPED := --dist loadgroup --no-loadscope-reorder --max-worker-restart 0
@@ -23,7 +24,7 @@ PREFIXED := $(call prefixed,scenarios)
 SOAK = $(PYTEST) -m soak --hypothesis-profile soak $(ARGS)
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo cluster programs mysql versitygw helm prometheus test suites process-suites unit servers scenarios
+.PHONY: help setup demo cluster programs soak-programs mysql test process-suites unit servers scenarios
 .PHONY: soak soak-servers soak-scenarios e2e lint format render docs bench ci clean
 
 help: ## Show this list
@@ -46,33 +47,23 @@ demo: setup ## Crash a primary and measure the failover (KEEP=1 keeps the platfo
 cluster: setup ## Create a kind cluster with Argo and MySQL Operator
 	@python -m tiphys.install.kind
 
-programs: mysql versitygw helm prometheus ## Download or build the programs that tests need, unless they are in the cache
+programs: mysql ## Download or build the programs that tests need, unless they are in the cache
+	@python tests/help/needed_programs.py install
+
+soak-programs: programs
+	@python tests/help/needed_programs.py install minio mc
 
 mysql: setup
 	@python -m tiphys.local.mysql.packages
 
-# If the build fails, the tests that need versitygw are skipped.
-versitygw: setup
-	@command -v versitygw >/dev/null || python -m tiphys.local.s3.build >/dev/null || true
-
-# If the download fails, the tests that need Helm are skipped.
-helm: setup
-	@python tests/help/helm_program.py >/dev/null || true
-
-# If the download fails, the tests that need promtool or Alertmanager are skipped.
-prometheus: setup
-	@python tests/help/debian_programs.py >/dev/null || true
-
-# versitygw is built while the tests run. Until it is ready, scenarios use moto, and server tests that need it run last.
-test: setup ## All tests except those marked soak
-	@$(MAKE) --no-print-directory -j2 versitygw suites
-
 # The unit tests run in one process next to the other tests, because each additional process collects them again.
-suites: setup
-	@$(MAKE) --no-print-directory -j2 unit process-suites UNIT_PARALLEL= UNIT_OUTPUT='$$(call prefixed,unit)'
+test: setup ## All tests except those marked soak (TIPHYS_PARTIAL=1 accepts missing programs)
+	@rm -f $(SKIPS)
+	@export TIPHYS_SKIPS=$(SKIPS); \
+	$(MAKE) --no-print-directory -j2 unit process-suites UNIT_PARALLEL= UNIT_OUTPUT='$$(call prefixed,unit)'; \
+	status=$$?; python tests/help/needed_programs.py report && exit $$status
 
-process-suites: setup
-	@$(MAKE) --no-print-directory -j2 mysql helm prometheus
+process-suites: programs
 	@$(MAKE) --no-print-directory -j2 --assume-old programs servers scenarios
 
 # Unit tests are never retried, not even in CI.
@@ -86,10 +77,10 @@ servers: programs ## Tests with real MySQL, S3 and parts of the platform
 scenarios: programs ## Complete runbooks on the local platform
 	@$(PYTEST) -n 2 $(GROUPED) -m 'not soak' $(ARGS) tests/scenarios $(PREFIXED)
 
-soak: programs ## Long and randomized tests
-	@$(MAKE) --no-print-directory -j2 --keep-going --assume-old programs soak-scenarios soak-servers
+soak: soak-programs ## Long and randomized tests
+	@$(MAKE) --no-print-directory -j2 --keep-going --assume-old programs --assume-old soak-programs soak-scenarios soak-servers
 
-soak-servers: programs ## The unit and server tests of make soak (ARGS='-k binlog' selects)
+soak-servers: soak-programs ## The unit and server tests of make soak (ARGS='-k binlog' selects)
 	@$(SOAK) $(PARALLEL) tests/unit tests/servers
 
 soak-scenarios: programs ## The scenarios of make soak

@@ -1,4 +1,4 @@
-"""Hooks and fixtures for all tests: time limits, signal handling, process cleanup and the versitygw build."""
+"""Hooks and fixtures for all tests: time limits, signal handling, process cleanup and the programs that tests need."""
 
 import asyncio
 import functools
@@ -8,7 +8,6 @@ import os
 import signal
 import sys
 from collections.abc import Awaitable, Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from types import FrameType
@@ -18,11 +17,11 @@ import botocore.session
 import hypothesis
 import pytest
 from memory_folder import use_memory_for_temporary_files
+from needed_programs import note_skip, require
 from waiting import FastClock
 
 from steps.core.polling import use_clock
 from tiphys.local.process.settings import PLATFORM_VARIABLE
-from tiphys.local.s3 import build, programs
 
 # Show the compared values if an assertion in a helper fails, as pytest does for test files.
 pytest.register_assert_rewrite(
@@ -48,8 +47,6 @@ gc.set_threshold(50_000)
 ASYNC_SECONDS = 200.0
 """Time limit for async tests. It is below pytest's timeout, whose traceback shows only the event loop."""
 
-BUILD_SECONDS = 250.0
-"""How long a test waits for the versitygw build before it is skipped."""
 MARK = "TIPHYS_TESTS"
 """Environment variable that identifies the processes that a test run started."""
 
@@ -99,10 +96,14 @@ class WholeRun:
         self.running.discard(nodeid)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        """Record each retried test in the file that `make ci` uses to count retries."""
+        """Record each skipped test for `make test`, and each retried test for `make ci`."""
+        note_skip(report)
         if report.outcome == "rerun" and (noted := os.environ.get("TIPHYS_RERUNS")):
             with Path(noted).open("a") as file:
                 file.write(f"{report.nodeid}\n")
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        note_skip(report)
 
     @pytest.hookimpl(trylast=True)
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
@@ -175,11 +176,11 @@ def fast_clock() -> Iterator[FastClock]:
 
 @pytest.fixture(scope="session")
 def versitygw() -> None:
-    """Wait for the versitygw build, or start it. Skip the test if the build fails."""
-    if programs.find_versitygw() is None:
-        try:
-            # Build in another thread, because `asyncio.run` would replace the main thread's event loop.
-            with ThreadPoolExecutor(1) as thread:
-                thread.submit(asyncio.run, build.build(BUILD_SECONDS)).result()
-        except build.BuildFailed as error:
-            pytest.skip(f"versitygw cannot be built here: {error}")
+    """Fail the test if versitygw is missing."""
+    require("versitygw")
+
+
+@pytest.fixture
+def kubectl_on_path(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the test, and the code under test, run kubectl by its name."""
+    monkeypatch.setenv("PATH", f"{os.environ['PATH']}{os.pathsep}{Path(require('kubectl')).parent}")

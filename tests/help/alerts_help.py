@@ -12,8 +12,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-import pytest
-from debian_programs import ProgramUnavailable, find_or_install
+from needed_programs import require
 from platform_help import free_port
 from waiting import eventually
 
@@ -119,10 +118,7 @@ def alertmanager(folder: Path, webhook_port: int, token: str) -> Iterator[Callab
 @contextmanager
 def alertmanager_with(folder: Path, config: Object) -> Iterator[Callable[[list[Object]], None]]:
     """Run Alertmanager on loopback without clustering, and yield a function that posts alerts to it."""
-    try:
-        program = find_or_install("prometheus-alertmanager")
-    except ProgramUnavailable as error:
-        pytest.skip(str(error))
+    program = require("prometheus-alertmanager")
     (folder / "alertmanager.yml").write_text(json.dumps(config))
     address = f"127.0.0.1:{free_port()}"
     options = [f"--config.file={folder}/alertmanager.yml", f"--storage.path={folder}/alertmanager"]

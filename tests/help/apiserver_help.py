@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import shutil
 import signal
 import ssl
 import subprocess
@@ -31,7 +30,7 @@ from tiphys.local.platform.access import write_kubeconfig
 from tiphys.local.process.service import JsonLines
 from tiphys.local.process.settings import Settings
 
-needs_kubectl = pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not on PATH")
+needs_kubectl = pytest.mark.usefixtures("kubectl_on_path")
 
 LOGGERS = ("tiphys.local.apiserver", "aiohttp", "asyncio")
 """The loggers whose records are written to the server's log."""

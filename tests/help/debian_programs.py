@@ -1,14 +1,9 @@
-"""Finds Prometheus's programs, or unpacks Debian's packages of them into the project's cache.
-
-`make prometheus` runs this file.
-"""
+"""Unpacks Debian's packages of Prometheus's programs into the project's cache."""
 
 from __future__ import annotations
 
 import fcntl
-import shutil
 import subprocess
-import sys
 import tempfile
 from pathlib import Path
 
@@ -19,32 +14,22 @@ PACKAGES = {"promtool": "promtool", "prometheus-alertmanager": "prometheus-alert
 """The Debian package that contains each program."""
 
 
-class ProgramUnavailable(Exception):
-    """The program is not on PATH and could not be installed."""
+def cached(program: str) -> Path:
+    """Return the path of a program in the cache, whether or not it is installed."""
+    return cache_folder() / "debian" / program / program
 
 
-def find_or_install(program: str) -> str:
-    """Return the path of a program in `PACKAGES`, installing it if necessary.
-
-    A program on PATH takes precedence, so that other versions can be tested.
-    """
-    if on_path := shutil.which(program):
-        return on_path
-    target = cache_folder() / "debian" / program
+def install(program: str) -> None:
+    """Install a program in `PACKAGES`, unless it is in the cache."""
+    target = cached(program).parent
     target.parent.mkdir(parents=True, exist_ok=True)
     with target.with_name(f"{program}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not target.exists():
-            try:
-                _install(program, target)
-            except (debian_packages.DownloadFailed, subprocess.CalledProcessError, OSError) as error:
-                raise ProgramUnavailable(
-                    f"Debian's package {PACKAGES[program]} cannot be installed ({error}). Put {program} on PATH."
-                ) from error
-    return str(target / program)
+            _unpack(program, target)
 
 
-def _install(program: str, target: Path) -> None:
+def _unpack(program: str, target: Path) -> None:
     """Create the folder `target` with the unpacked packages and a script that starts the program."""
     with tempfile.TemporaryDirectory(dir=target.parent) as work:
         part = Path(work, program)
@@ -74,11 +59,3 @@ def _relocate_templates(binary: Path) -> bool:
         return False
     binary.write_bytes(content.replace(absolute, relative))
     return True
-
-
-if __name__ == "__main__":
-    try:
-        for name in sys.argv[1:] or PACKAGES:
-            print(find_or_install(name))
-    except ProgramUnavailable as failure:
-        sys.exit(str(failure))

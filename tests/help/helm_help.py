@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 import yaml
-from helm_program import HelmUnavailable, find_or_install
+from needed_programs import require
 
 PROJECT = Path(__file__).parents[2]
 CHART = PROJECT / "charts" / "tiphys"
@@ -71,7 +71,4 @@ def of_kind(objects: Objects, *kinds: str) -> list[Object]:
 
 @pytest.fixture(scope="module")
 def helm(tmp_path_factory: pytest.TempPathFactory) -> Helm:
-    try:
-        return Helm(find_or_install(), tmp_path_factory.mktemp("helm"))
-    except HelmUnavailable as error:
-        pytest.skip(str(error))
+    return Helm(require("helm"), tmp_path_factory.mktemp("helm"))

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 import yaml
-from debian_programs import ProgramUnavailable, find_or_install
+from needed_programs import require
 
 from tiphys.monitoring.queries import LABELS
 from workflows.metrics import PREFIX
@@ -95,7 +95,4 @@ def rendered_rules() -> dict[str, dict[str, Any]]:
 
 @pytest.fixture(scope="module")
 def promtool(tmp_path_factory: pytest.TempPathFactory) -> Promtool:
-    try:
-        return Promtool(find_or_install("promtool"), tmp_path_factory.mktemp("promtool"))
-    except ProgramUnavailable as error:
-        pytest.skip(str(error))
+    return Promtool(require("promtool"), tmp_path_factory.mktemp("promtool"))

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 from cluster_health import topology, wait_until_healthy
+from needed_programs import require
 from operator_changes import Changes, recorded
 from platform_run import Finished, Platform
 
@@ -181,8 +182,6 @@ def test_removing_the_last_router_is_refused(platform: Platform, demo: str) -> N
 
 
 def test_kubectl_shows_the_cluster_status(platform: Platform, demo: str) -> None:
-    if not shutil.which("kubectl"):
-        pytest.skip("no kubectl on PATH")
-    command = ["kubectl", "get", "innodbcluster", demo, "-o", "json"]
+    command = [require("kubectl"), "get", "innodbcluster", demo, "-o", "json"]
     result = subprocess.run(command, capture_output=True, text=True, env=platform.environment, timeout=30)
     assert json.loads(result.stdout)["status"]["cluster"]["onlineInstances"] == 3

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import zlib
 from collections import defaultdict
 from collections.abc import Iterator
@@ -15,7 +14,6 @@ from rerun_help import pytest_runtest_setup
 from server_fixtures import api, bucket, empty_bucket, faulty, kube, moto_bucket, moto_client, own_api, own_moto_bucket
 
 from steps.clients.mysql.driver import tls_context
-from tiphys.local.s3.programs import find_versitygw
 
 __all__ = [
     "api",
@@ -47,19 +45,12 @@ LONGEST = (
     "test_operator_quorum_servers",
 )
 """Test groups that are scheduled first, so that the run does not end with one worker busy and the others idle."""
-VERSITYGW_READY = "TIPHYS_TESTS_VERSITYGW_READY"
-"""Environment variable that states whether versitygw was built when the run started.
-
-Only the main process sets it, so that all workers collect the tests in the same order.
-"""
 
 
-def pytest_configure(config: pytest.Config) -> None:
+def pytest_configure() -> None:
     # MySQL prefers the P-384 curve, which nearly doubles the CPU time of each of about 20,000 TLS handshakes.
     # Steps that run in their own process, as in the scenarios, still offer all curves.
     tls_context().set_ecdh_curve("prime256v1")
-    if not hasattr(config, "workerinput"):
-        os.environ[VERSITYGW_READY] = "yes" if find_versitygw() else ""
 
 
 def group_of(path: Path, fixtures: set[str]) -> str:
@@ -73,10 +64,7 @@ def group_of(path: Path, fixtures: set[str]) -> str:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
-    """Group test files by the shared server that they use.
-
-    While versitygw is still being built, the files that need it are scheduled last.
-    """
+    """Group test files by the shared server that they use."""
     result = yield  # Tests that were deselected are removed from `items` during this yield.
     fixtures: dict[Path, set[str]] = defaultdict(set)
     for item in items:
@@ -88,8 +76,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
             item.add_marker(pytest.mark.xdist_group(groups[item.path]))
     rank = {group: position for position, group in enumerate(LONGEST)}
     items.sort(key=lambda item: rank.get(groups.get(item.path), len(rank)))
-    if os.environ.get(VERSITYGW_READY) == "":
-        items.sort(key=lambda item: "versitygw" in fixtures.get(item.path, ()))
     return result
 
 

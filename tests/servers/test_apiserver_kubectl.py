@@ -1,4 +1,4 @@
-"""Tests of kubectl against the local API server. Skipped if kubectl is not installed."""
+"""Tests of kubectl against the local API server."""
 
 from __future__ import annotations
 

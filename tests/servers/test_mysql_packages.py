@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from needed_programs import require
 
 from tiphys.local.mysql import debian_packages
 from tiphys.local.mysql import packages as mysql_packages
@@ -176,8 +177,7 @@ def test_packages_are_fetched_only_from_a_signed_archive(tmp_path: Path, monkeyp
         debian_packages.download(["tiny"], tmp_path / "root", lambda *_: None)
     assert not (tmp_path / "root").exists()
 
-    if not shutil.which("gpg"):
-        return
+    require("gpg")
     keys = Path("/tmp") / f"tiphys-keys-{os.getpid()}"  # gpg-agent needs a short socket path.
     keys.mkdir(mode=0o700)
     try:

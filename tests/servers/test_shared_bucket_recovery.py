@@ -2,13 +2,13 @@
 
 import json
 import re
-import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
 from binlog_help import Archived, assert_holds_once, sql
 from mysql_group import GROUP, ROOT, as_new
+from needed_programs import require
 from platform_help import free_port
 from recovery_help import empty
 from shared_bucket_help import PREFIX, denial_warnings, prefixed, prune
@@ -78,11 +78,11 @@ class Minio:
             "MC_HOST_test": self.url.replace("//", "//admin:admin-secret@"),
             "PATH": "/usr/bin:/bin",
         }
-        command = [shutil.which("minio"), "server", "--quiet", "--address", self.url[7:], str(folder / "data")]
+        command = [require("minio"), "server", "--quiet", "--address", self.url[7:], str(folder / "data")]
         self.process = subprocess.Popen(command, env=self.environment, stdout=subprocess.DEVNULL)
 
     def mc(self, *arguments, check=True):
-        command = [shutil.which("mc"), *arguments]
+        command = [require("mc"), *arguments]
         return subprocess.run(command, env=self.environment, check=check, capture_output=True).returncode == 0
 
     def add_team(self, name):
@@ -101,8 +101,7 @@ class Minio:
 
 @pytest.fixture(scope="module")
 def minio(tmp_path_factory):
-    if not (shutil.which("minio") and shutil.which("mc")):
-        pytest.skip("minio and mc are not on PATH")
+    require("mc")  # Fail before the server starts.
     server = Minio(tmp_path_factory.mktemp("minio"))
     try:
         eventually(lambda: server.mc("mb", "--ignore-existing", "test/shared", check=False))

@@ -1,4 +1,4 @@
-"""Finds Helm, or installs it from conda-forge into the project's cache. `make helm` runs this file."""
+"""Installs programs from conda-forge into the project's cache. The installer verifies each package's checksum."""
 
 from __future__ import annotations
 
@@ -11,8 +11,13 @@ from pathlib import Path
 
 from tiphys.local.process.settings import cache_folder
 
-VERSION = "4.2.0"
-PACKAGE = f"kubernetes-helm=={VERSION}"
+PACKAGES = {
+    "helm": ("kubernetes-helm", "4.2.0"),
+    "kubectl": ("kubernetes-client", "1.34.3"),
+    "mc": ("minio-client", "2025.08.13.08.35.41"),
+    "minio": ("minio-server", "2025.01.20.14.49.07"),
+}
+"""The package that contains each program, and its version."""
 REQUIREMENTS = Path(__file__).with_name("requirements-rattler.txt")
 _WITH_RATTLER = """
 import asyncio, pathlib, sys, rattler
@@ -27,49 +32,46 @@ asyncio.run(install(sys.argv[1], *map(pathlib.Path, sys.argv[2:])))
 """
 
 
-class HelmUnavailable(Exception):
-    """Helm is not on PATH and could not be installed."""
+class InstallFailed(Exception):
+    """A package could not be installed."""
 
 
-def find_or_install() -> str:
-    """Return the path of the Helm binary. A binary on PATH is preferred, so that other versions can be tested."""
-    if on_path := shutil.which("helm"):
-        return on_path
-    target = cache_folder() / "helm" / VERSION / "helm"
+def cached(program: str) -> Path:
+    """Return the path of a program in the cache, whether or not it is installed."""
+    _, version = PACKAGES[program]
+    return cache_folder() / program / version / program
+
+
+def install(program: str) -> None:
+    """Install a program in `PACKAGES`, unless it is in the cache."""
+    target = cached(program)
     target.parent.mkdir(parents=True, exist_ok=True)
     with target.with_name("lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not target.exists():
             with tempfile.TemporaryDirectory(dir=target.parent) as work:
+                prefix = _download("==".join(PACKAGES[program]), Path(work))
                 # Install a copy of the downloaded binary, which may be only a link into the temporary package cache.
-                Path(shutil.copy(_download(Path(work)), work)).replace(target)
-    return str(target)
+                Path(shutil.copy(prefix / "bin" / program, work)).replace(target)
 
 
-def _download(work: Path) -> Path:
+def _download(package: str, work: Path) -> Path:
     prefix = work / "prefix"
     if micromamba := shutil.which("micromamba"):
         _run(
-            micromamba, "create", "--yes", "--quiet", "-p", prefix, "--override-channels", "-c", "conda-forge", PACKAGE
+            micromamba, "create", "--yes", "--quiet", "-p", prefix, "--override-channels", "-c", "conda-forge", package
         )
     else:
         python = work / "venv" / "bin" / "python"
         _run(sys.executable, "-m", "venv", work / "venv")
         _run(python, "-m", "pip", "install", "--quiet", "--only-binary=:all:", "--require-hashes", "-r", REQUIREMENTS)
-        _run(python, "-c", _WITH_RATTLER, PACKAGE, prefix, work / "cache")
-    return prefix / "bin" / "helm"
+        _run(python, "-c", _WITH_RATTLER, package, prefix, work / "cache")
+    return prefix
 
 
 def _run(*command: str | Path) -> None:
     try:
-        subprocess.run(command, check=True, capture_output=True, text=True, timeout=120)
+        subprocess.run(command, check=True, capture_output=True, text=True, timeout=600)
     except (subprocess.CalledProcessError, subprocess.TimeoutExpired) as error:
         cause = error.stderr.strip()[-300:] if isinstance(error, subprocess.CalledProcessError) else "timed out"
-        raise HelmUnavailable(f"{PACKAGE} cannot be installed from conda-forge ({cause}). Put helm on PATH.") from error
-
-
-if __name__ == "__main__":
-    try:
-        print(find_or_install())
-    except HelmUnavailable as failure:
-        sys.exit(str(failure))
+        raise InstallFailed(f"the installation from conda-forge failed: {cause}") from error
