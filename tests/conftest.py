@@ -180,7 +180,10 @@ def versitygw() -> None:
     require("versitygw")
 
 
-@pytest.fixture
-def kubectl_on_path(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let the test, and the code under test, run kubectl by its name."""
-    monkeypatch.setenv("PATH", f"{os.environ['PATH']}{os.pathsep}{Path(require('kubectl')).parent}")
+@pytest.fixture(scope="session")
+def kubectl_on_path() -> Iterator[None]:
+    """Let tests and their fixtures run kubectl by its name."""
+    folder = Path(require("kubectl")).parent
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PATH", f"{os.environ['PATH']}{os.pathsep}{folder}")
+        yield
