@@ -21,6 +21,7 @@ from steps.cluster.resource import Cluster
 from steps.cluster.restarts.election import election_weights
 from steps.cluster.restarts.restart import RestartEvent, identities, reasons_not_to_restart, restart
 from steps.cluster.restarts.restart_plan import Method, Plan, RestartOptions, ceil_to_second, plan, server_instance
+from steps.cluster.restarts.soundness import handover_refusals
 from steps.cluster.waiting import ClusterSnapshot, read_cluster, read_settled_cluster
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, StepError, Temporary, VerdictFail
@@ -179,6 +180,8 @@ def rolling_restart(
     )
     log("plan-made", cluster=cluster, plan=str(restart_plan), began=format_time(started), taken_up=resumed)
     reasons = [] if resumed else refusals(snapshot, workflow, measure=measure, allow_outage=allow_outage)
+    if restart_plan.primary in restart_plan.order and not (resumed or reasons):
+        reasons = handover_refusals(kube.namespace, snapshot.topology, credentials)
     planned = _outputs(kube, credentials, run, describe_dry_run(restart_plan, reasons, cluster)) if dry_run else None
     if reasons:
         raise Refused.because(reasons, planned)

@@ -21,6 +21,7 @@ from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.options import workflow as workflow_option
 from steps.cluster.restarts.restart import reasons_not_to_restart
 from steps.cluster.restarts.restart_plan import Method, server_instance, too_few_servers
+from steps.cluster.restarts.soundness import handover_refusals
 from steps.cluster.spec import gitops
 from steps.cluster.topology import server_addresses
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
@@ -110,6 +111,7 @@ def set_config(
         ]
     if config_survey.plan.restarts:
         guards += snapshot.cluster_set.switch_refusals(cluster)
+        guards += [] if resumed else handover_refusals(kube.namespace, snapshot.topology, credentials)
     if any(setting.name == TRANSACTION_LIMIT for setting in requested or ()):
         guards += snapshot.cluster_set.replica_refusals(cluster, f"MySQL Shell keeps {TRANSACTION_LIMIT} at 0: omit it")
     log("plan-made", cluster=cluster, changes=_changed_names(config_survey.plan), restarts=config_survey.plan.restarts)

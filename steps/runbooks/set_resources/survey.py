@@ -15,6 +15,7 @@ from steps.cluster.operator.resources import server_resources, spec_resources, t
 from steps.cluster.restarts.election import election_weights
 from steps.cluster.restarts.restart_plan import RestartOptions, plan, server_instance, too_few_servers
 from steps.cluster.restarts.revisions import outdated_pods, update_revision
+from steps.cluster.restarts.soundness import handover_refusals
 from steps.cluster.topology import server_addresses
 from steps.cluster.waiting import ClusterSnapshot
 from steps.core.documents import lookup
@@ -76,6 +77,7 @@ def survey(
     if change.restarts:
         refusals += [] if options.allow_outage else too_few_servers(topology.expected)
         refusals += snapshot.cluster_set.switch_refusals(cluster)
+        refusals += handover_refusals(kube.namespace, topology, credentials)
         refusals += quota_refusals(read_quotas(kube), len(servers), running, change.resources or {})
     if change.pool and change.pool != request.pool:
         warnings.append(f"the buffer pool is rounded up to {format_amount('memory', change.pool)}, in whole chunks.")
