@@ -48,10 +48,10 @@ cluster: setup ## Create a kind cluster with Argo and MySQL Operator
 	@python -m tiphys.install.kind
 
 programs: mysql ## Download or build the programs that tests need, unless they are in the cache
-	@python tests/help/needed_programs.py install
+	@python -m tests.help.programs.needed_programs install
 
 soak-programs: programs
-	@python tests/help/needed_programs.py install minio mc
+	@python -m tests.help.programs.needed_programs install minio mc
 
 mysql: setup
 	@python -m tiphys.local.mysql.packages
@@ -61,7 +61,7 @@ test: setup ## All tests except those marked soak (TIPHYS_PARTIAL=1 accepts miss
 	@rm -f $(SKIPS)
 	@export TIPHYS_SKIPS=$(SKIPS); \
 	$(MAKE) --no-print-directory -j2 unit process-suites UNIT_PARALLEL= UNIT_OUTPUT='$$(call prefixed,unit)'; \
-	status=$$?; python tests/help/needed_programs.py report && exit $$status
+	status=$$?; python -m tests.help.programs.needed_programs report && exit $$status
 
 process-suites: programs
 	@$(MAKE) --no-print-directory -j2 --assume-old programs servers scenarios

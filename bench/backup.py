@@ -28,11 +28,9 @@ from typing import Any
 
 import click
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
+sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from backup_parts.other_tools import SCHEMA, SHELL, TOOLS
-from backup_server import alone, lone_server
-from mysql_group import ROOT
 from restore import BUCKET, s3_environment, s3_server
 
 from steps.backups.dump_format.server_schema import Selection
@@ -42,6 +40,8 @@ from steps.runbooks.backup.step import back_up
 from steps.runbooks.load_sample_data.data import TABLES
 from steps.runbooks.load_sample_data.load import DataSet, count_rows
 from steps.runbooks.load_sample_data.step import fill
+from tests.help.backups.server import alone, lone_server
+from tests.help.mysql.group import ROOT
 from tiphys.local.mysql import packages as mysql_packages
 
 ADDRESS = f"127.82.{os.getpid() % 250 + 1}.9"

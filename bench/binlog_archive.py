@@ -20,15 +20,15 @@ from pathlib import Path
 
 import click
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
+sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from backup_server import test_address, versity_bucket
-from binlog_help import Archived, sql
 from binlog_parts.write_load import SCHEMA, write
-from mysql_group import Server, mysql_group
 from restore import used
 
 from steps.clients.mysql.gtid import GtidSet
+from tests.help.backups.binlogs import Archived, sql
+from tests.help.backups.server import test_address, versity_bucket
+from tests.help.mysql.group import Server, mysql_group
 
 MAX_LAG_SECONDS = 10
 SAMPLE_SECONDS = 0.5

@@ -19,17 +19,11 @@ from pathlib import Path
 
 import click
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
+sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from backup_server import test_address
-from binlog_help import Archived
 from binlog_parts.slow_s3 import delayed
 from binlog_parts.write_load import SCHEMA, write
 from binlog_replay import from_archive, timed
-from mysql_group import ROOT, Server, mysql_group
-from s3_faults import Server as S3Server
-from s3_faults import bucket_of
-from waiting import eventually
 
 from steps.backups.binlogs.archive.prefetch import open_pieces
 from steps.backups.binlogs.archive.spans import gtids_of
@@ -38,6 +32,12 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.parallel import WINDOW
 from steps.runbooks.archive_binlogs import archiver
 from steps.runbooks.archive_binlogs.bundler import Bundler
+from tests.help.backups.binlogs import Archived
+from tests.help.backups.server import test_address
+from tests.help.mysql.group import ROOT, Server, mysql_group
+from tests.help.s3.faults import Server as S3Server
+from tests.help.s3.faults import bucket_of
+from tests.help.waiting import eventually
 
 
 def recover(cluster: Archived, target: Server) -> None:

@@ -22,16 +22,16 @@ from typing import Any
 
 import click
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
+sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from backup_server import test_address, versity_bucket
 from binlog_parts.slow_s3 import delayed
-from s3_pieces import GeneratedArchive
 
 from steps.backups.binlogs.archive.bundles import BUNDLE_PIECES, is_bundle_key
 from steps.backups.binlogs.archive.layout import is_piece_key, piece_number
 from steps.runbooks.archive_binlogs.bundler import Bundler
 from steps.runbooks.prune_backups.binlogs import prune_binlogs
+from tests.help.backups.server import test_address, versity_bucket
+from tests.help.s3.pieces import GeneratedArchive
 
 DAY, DAYS = 21_600, 180
 

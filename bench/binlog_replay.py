@@ -20,15 +20,15 @@ from pathlib import Path
 
 import click
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
+sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from backup_server import test_address, versity_bucket
-from binlog_help import Archived, sql
 from binlog_parts.write_load import SCHEMA, write
-from mysql_group import ROOT, Server, free_ports, mysql_group
 
 from steps.backups.binlogs.replay.channel import replay
 from steps.backups.recovery.run import SETTINGS
+from tests.help.backups.binlogs import Archived, sql
+from tests.help.backups.server import test_address, versity_bucket
+from tests.help.mysql.group import ROOT, Server, free_ports, mysql_group
 from tiphys.local.mysql import packages
 
 WORKERS = SETTINGS["replica_parallel_workers"]

@@ -27,14 +27,13 @@ from pathlib import Path
 
 import click
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
-
-from apiserver_help import ApiServer
-from backup_server import test_address
-from fleet_help import HOURLY, Stored, add_cluster, add_namespace, finished_run
-from s3_faults import Server, bucket_of
+sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from steps.cluster.client import Kube
+from tests.help.backups.server import test_address
+from tests.help.local.apiserver import ApiServer
+from tests.help.s3.faults import Server, bucket_of
+from tests.help.tiphys.fleet import HOURLY, Stored, add_cluster, add_namespace, finished_run
 
 CLUSTERS, NAMESPACES = 40, 25
 BACKUP_DAYS = (0, 1, 2, 3, 4, 5, 6, 10, 17, 24, 31, 45, 60, 90, 120, 150, 180)

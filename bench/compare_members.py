@@ -97,8 +97,8 @@ def measure(addresses: list[str], credentials: Credentials, rows: int) -> dict[s
 @click.option("--rows", default=100_000, help="Rows of the smaller size. The larger size has ten times as many.")
 def main(rows: int) -> None:
     """Fill a table on each of three members, and compare them."""
-    sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
-    from mysql_group import ROOT, THREE, mysql_group
+    sys.path.insert(0, str(Path(__file__).parents[1]))
+    from tests.help.mysql.group import ROOT, THREE, mysql_group
 
     with (
         tempfile.TemporaryDirectory() as folder,

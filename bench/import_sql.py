@@ -16,16 +16,15 @@ from pathlib import Path
 
 import click
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
-
-from backup_server import test_address, versity_bucket
-from import_help import run_client
-from mysql_group import ROOT, THREE, Server, mysql_group
+sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session
 from steps.runbooks.import_sql.load import Request, import_file
 from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
+from tests.help.backups.server import test_address, versity_bucket
+from tests.help.mysql.group import ROOT, THREE, Server, mysql_group
+from tests.help.runbooks.import_sql import run_client
 from tiphys.runs.sql_file import sql_text
 
 TABLES, BATCH_ROWS = 4, 5000

@@ -21,11 +21,9 @@ from pathlib import Path
 
 import click
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
+sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from backup import ADDRESS, SCHEMA, make_tables
-from backup_server import alone, lone_server
-from mysql_group import ROOT, Server
 from restore import s3_environment, s3_server, used
 
 from steps.backups.catalog.listing import finished_backups
@@ -36,6 +34,8 @@ from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.s3.bucket import Bucket
 from steps.runbooks.backup.step import back_up
+from tests.help.backups.server import alone, lone_server
+from tests.help.mysql.group import ROOT, Server
 
 Work = Callable[[str, Bucket], int]
 

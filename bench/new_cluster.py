@@ -20,11 +20,9 @@ from statistics import median
 
 import click
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "scenarios"))
+sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from backup_parts.other_tools import SCHEMA, TOOLS, Tool
-from platform_run import Platform, start, stop
 
 from steps.backups.binlogs.replay.channel import executed
 from steps.backups.loading.primary import wait_for_primary
@@ -34,6 +32,7 @@ from steps.cluster.operator.old_volumes import claim_of
 from steps.cluster.replication_wait import wait_until_applied
 from steps.cluster.topology import read_topology
 from steps.runbooks.load_sample_data.data import TABLES
+from tests.scenarios.platform_run import Platform, start, stop
 
 SOURCE = "source"
 PATIENCE = 3600

@@ -28,13 +28,23 @@ from typing import Any
 
 import click
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
-
-from backup_server import versity_bucket
-from mysql_group import ROOT, Server
-from physical_help import CLONING, COPY, DONOR, KEY, REPLICA, SOURCE, clone_from, clone_server, s3_environment, sql
+sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from steps.clients.mysql.connection import query, session
+from tests.help.backups.physical import (
+    CLONING,
+    COPY,
+    DONOR,
+    KEY,
+    REPLICA,
+    SOURCE,
+    clone_from,
+    clone_server,
+    s3_environment,
+    sql,
+)
+from tests.help.backups.server import versity_bucket
+from tests.help.mysql.group import ROOT, Server
 
 IMPORTS = """
 from steps.backups.encryption import Keyring

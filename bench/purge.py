@@ -21,14 +21,13 @@ from unittest.mock import patch
 import click
 import mysql.connector
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
-
-from apiserver_help import ApiServer
-from mysql_group import THREE, Server, mysql_group
-from purge_help import execute_here, make_members, purge, write_files
+sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from steps.clients.mysql.connection import query
 from steps.cluster.client import Kube
+from tests.help.backups.purge import execute_here, make_members, purge, write_files
+from tests.help.local.apiserver import ApiServer
+from tests.help.mysql.group import THREE, Server, mysql_group
 
 CLIENTS = 4
 FILE_MEGABYTES = 10

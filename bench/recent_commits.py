@@ -16,15 +16,15 @@ from pathlib import Path
 
 import click
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
+sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from backup_server import lone_server, test_address
-from binlog_help import sql
-from mysql_group import ROOT
 from restore import used
 
 from steps.clients.mysql.binlog.recent_commits import read_recent_commits
 from steps.clients.mysql.gtid import GtidSet
+from tests.help.backups.binlogs import sql
+from tests.help.backups.server import lone_server, test_address
+from tests.help.mysql.group import ROOT
 
 WRITE = """CREATE PROCEDURE bench.fill(transactions INT, size INT) WHILE transactions > 0 DO
     INSERT INTO bench.t VALUES (REPEAT('x', size)); SET transactions = transactions - 1; END WHILE"""

@@ -26,10 +26,9 @@ from typing import Any
 import boto3
 import click
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
+sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from backup_parts.other_tools import SCHEMA, TOOLS
-from mysql_group import ROOT, Server, free_ports, mysql_group
 
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.server_schema import Selection
@@ -43,6 +42,7 @@ from steps.runbooks.backup.step import back_up
 from steps.runbooks.load_sample_data.data import TABLES
 from steps.runbooks.load_sample_data.load import DataSet
 from steps.runbooks.load_sample_data.step import fill
+from tests.help.mysql.group import ROOT, Server, free_ports, mysql_group
 from tiphys.local.s3.programs import find_versitygw
 
 ADDRESSES = [f"127.83.{os.getpid() % 250 + 1}.{n}" for n in (1, 2, 3)]

@@ -28,21 +28,21 @@ from typing import Any
 import click
 import mysql.connector
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
+sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from apiserver_help import ApiServer
-from backup_server import test_address, versity_bucket
-from binlog_help import Archived, sql
-from book_help import make_book
-from mysql_group import ROOT, mysql_group
 from restore import used
-from undo_help import start_undo
 
 from steps.backups.binlogs.archive.piece_file import PieceWriter
 from steps.clients.mysql.binlog.stream import follow
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from tests.help.backups.binlogs import Archived, sql
+from tests.help.backups.server import test_address, versity_bucket
+from tests.help.drills.journal import make_book
+from tests.help.local.apiserver import ApiServer
+from tests.help.mysql.group import ROOT, mysql_group
+from tests.help.runbooks.undo import start_undo
 
 COLUMNS = (
     "(id BIGINT PRIMARY KEY, customer INT NOT NULL, total DECIMAL(10, 2), placed DATETIME, note VARCHAR(100),"

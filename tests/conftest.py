@@ -16,16 +16,18 @@ from typing import Any
 import botocore.session
 import hypothesis
 import pytest
-from memory_folder import use_memory_for_temporary_files
-from needed_programs import note_skip, require
-from waiting import FastClock
 
 from steps.core.polling import use_clock
+from tests.help import PROJECT
+from tests.help.memory_folder import use_memory_for_temporary_files
+from tests.help.programs.needed_programs import note_skip, require
+from tests.help.waiting import FastClock
 from tiphys.local.process.settings import PLATFORM_VARIABLE
 
 # Show the compared values if an assertion in a helper fails, as pytest does for test files.
 pytest.register_assert_rewrite(
-    *{path.stem for path in Path(__file__).with_name("help").glob("*.py")} - set(sys.modules)
+    *{".".join(path.relative_to(PROJECT).with_suffix("").parts) for path in (PROJECT / "tests/help").rglob("[!_]*.py")}
+    - set(sys.modules)
 )
 
 # Use fixed examples and no deadline, so that a failure in CI can be reproduced anywhere.

@@ -1,4 +1,4 @@
-# The source of docs/settings.md. Run `make render` after a change. tests/unit/test_documentation.py fails if a key in
+# The source of docs/settings.md. Run `make render` after a change. tests/unit/tiphys/test_documentation.py fails if a key in
 # the code is missing here, or if a key here is no longer in the code.
 #
 # A section has a `heading`, and optionally a `text`, a table of `keys`, the title of its first `column`, and the

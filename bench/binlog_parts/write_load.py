@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
 
-from mysql_group import ROOT, Server
-
 from steps.clients.mysql.connection import SERVER_PORT, query, session
+from tests.help.mysql.group import ROOT, Server
 
 CLIENTS = 16
 _TEN_ROWS = ", ".join(["(NULL, RAND() * 1000000, HEX(RANDOM_BYTES(30)), NOW())"] * 10)

@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from real import NAMESPACE, RUN_LABEL, CommandFailed, Object, Real, RecordDrain, wait_for
 
 from steps.clients.kube import cordon
 from steps.cluster.client import Kube, connect
+from tests.cluster.real import NAMESPACE, RUN_LABEL, CommandFailed, Object, Real, RecordDrain, wait_for
 
 KUBECONFIG = "TIPHYS_E2E_KUBECONFIG"
 """Environment variable with the kubeconfig of the test cluster.

@@ -12,14 +12,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import waiting
 import yaml
+
+from tests.help import PROJECT, waiting
 
 Object = dict[str, Any]
 RecordDrain = Callable[..., None]
 """Type of the `record_drain` fixture."""
 
-BASE = Path(__file__).parents[2] / "manifests" / "base"
+BASE = PROJECT / "manifests" / "base"
 NAMESPACE = "tiphys"
 """Namespace of the Tiphys service accounts and their Roles."""
 IMAGE = os.environ.get("TIPHYS_E2E_IMAGE", "docker.io/library/busybox:1.37")

@@ -8,7 +8,6 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from real import NAMESPACE, Real
 
 from steps.clients.kube import cordon
 from steps.clients.kube.errors import Forbidden
@@ -18,6 +17,7 @@ from steps.core.errors import Refused
 from steps.drills.faults.drain.fault import NAME, uncordon_all
 from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.reap.step import reap
+from tests.cluster.real import NAMESPACE, Real
 
 
 def note(workflow: str) -> cordon.Cordon:

@@ -8,8 +8,6 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 import pytest
-from real import NAMESPACE, Object, Real, RecordDrain, uids, wait_for
-from workloads import budget, lone_pod, pod_spec, workload
 
 from steps.clients.kube import cordon
 from steps.clients.kube.pods import why_not_ready
@@ -35,6 +33,8 @@ from steps.drills.faults.drain.inventory import DrainOptions, NodeInventory, ins
 from steps.drills.faults.evidence import Target
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.samples import PodSample
+from tests.cluster.real import NAMESPACE, Object, Real, RecordDrain, uids, wait_for
+from tests.cluster.workloads import budget, lone_pod, pod_spec, workload
 
 
 def group(name: str) -> Topology:

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import os
 
-from real import HOSTNAME, NAMESPACE, RUN_LABEL, Real, RecordDrain, uids, wait_for
-from workloads import budget, pod_spec, workload
-
 from steps.clients.kube import cordon
 from steps.cluster.client import Kube
 from steps.drills.faults.drain.eviction import Policy, decide, describe_remaining, drain, drain_timeout, pods_on
+from tests.cluster.real import HOSTNAME, NAMESPACE, RUN_LABEL, Real, RecordDrain, uids, wait_for
+from tests.cluster.workloads import budget, pod_spec, workload
 
 WANTED = int(os.environ.get("TIPHYS_E2E_PODS", "100"))
 """Number of pods to create, limited by the node's capacity."""

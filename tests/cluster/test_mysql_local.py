@@ -13,9 +13,11 @@ from pathlib import Path
 
 import pytest
 import yaml
-from real import CommandFailed, Object, Real, wait_for
 
-MANIFESTS = Path(__file__).parents[2] / "manifests" / "mysql-local"
+from tests.cluster.real import CommandFailed, Object, Real, wait_for
+from tests.help import PROJECT
+
+MANIFESTS = PROJECT / "manifests" / "mysql-local"
 OPERATOR = "mysql-local"
 ROLE = "mysql.oracle.com/cluster-role"
 SECONDS = 900

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from real import IMAGE, RUN_LABEL, Object
+from tests.cluster.real import IMAGE, RUN_LABEL, Object
 
 
 def pod_spec(

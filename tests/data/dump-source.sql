@@ -1,4 +1,4 @@
--- The database that tests/servers/test_import_real_dumps.py dumps. MySQL and MariaDB both accept this file.
+-- The database that tests/servers/steps/runbooks/test_import_real_dumps.py dumps. MySQL and MariaDB both accept this file.
 SET NAMES utf8mb4, time_zone = '+05:30', sql_mode = 'NO_AUTO_VALUE_ON_ZERO';
 CREATE DATABASE shop CHARACTER SET utf8mb4;
 CREATE DATABASE `shop é-2` CHARACTER SET latin1;

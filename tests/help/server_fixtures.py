@@ -5,11 +5,11 @@ from uuid import uuid4
 
 import boto3
 import pytest
-from apiserver_help import ApiServer
-from backup_server import clear_bucket, test_address, versity_bucket
-from s3_faults import faulty_s3
 
 from steps.clients.s3.bucket import Bucket
+from tests.help.backups.server import clear_bucket, test_address, versity_bucket
+from tests.help.local.apiserver import ApiServer
+from tests.help.s3.faults import faulty_s3
 
 S3_NETWORK = 96
 

@@ -7,8 +7,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from platform_run import Platform
-
 from steps.clients.kube.pods import is_ready, name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
@@ -16,6 +14,7 @@ from steps.cluster.locks import cluster_lock
 from steps.cluster.topology import Topology, read_topology
 from steps.cluster.waiting import read_cluster
 from steps.core.polling import poll
+from tests.scenarios.platform_run import Platform
 
 HEALTHY_SECONDS = 180.0
 LINES = 5

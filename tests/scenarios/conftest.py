@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from operator_changes import Changes, recorded
-from platform_run import Platform, older_version, start, stop
+
+from tests.scenarios.operator_changes import Changes, recorded
+from tests.scenarios.platform_run import Platform, older_version, start, stop
 
 ITEM_SECONDS = 900
 """Timeout per test. The first test may also download programs and deploy a cluster on a busy machine."""

@@ -10,15 +10,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from typing import Any, NamedTuple
 
-from apiserver_help import object_of
-from cluster_health import wait_until_healthy
-from platform_run import Platform, wait_for
-
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.topology import server_addresses
 from steps.core.errors import StepError, Temporary
 from steps.drills.faults.partition import POD_LABEL, is_reachable
+from tests.help.local.apiserver import object_of
+from tests.scenarios.cluster_health import wait_until_healthy
+from tests.scenarios.platform_run import Platform, wait_for
 
 NAME = "outage"
 PODS = [f"{NAME}-{ordinal}" for ordinal in range(3)]

@@ -18,12 +18,12 @@ from typing import Any
 from click.testing import CliRunner
 from kubernetes import config
 from kubernetes.client.configuration import Configuration
-from platform_help import free_network, free_port
-from waiting import eventually
 
 from steps.clients.kube.connection import Connection
 from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
+from tests.help.local.platform import free_network, free_port
+from tests.help.waiting import eventually
 from tiphys.cli import cli
 from tiphys.local.innodbcluster.names import ANNOTATION_OPERATOR
 from tiphys.local.mysql.packages import find

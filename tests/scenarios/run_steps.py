@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from platform_run import Platform
+from tests.scenarios.platform_run import Platform
 
 
 def step_of(platform: Platform, name: str) -> int | None:

@@ -12,11 +12,11 @@ from contextlib import contextmanager
 from typing import NamedTuple
 
 import mysql.connector
-from platform_run import wait_for
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.core.errors import StepError
+from tests.scenarios.platform_run import wait_for
 
 CLIENTS, CUSTOMERS = 4, 2000
 ACTIVE = range(50, CUSTOMERS + 1, 50)

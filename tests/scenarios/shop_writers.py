@@ -9,8 +9,6 @@ from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 
 import pytest
-from cluster_health import topology, wait_until_healthy
-from waiting import eventually
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
@@ -18,6 +16,8 @@ from steps.cluster.divergence import compare_members
 from steps.cluster.restores.recovery import has_channel
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.core.errors import StepError
+from tests.help.waiting import eventually
+from tests.scenarios.cluster_health import topology, wait_until_healthy
 
 TABLES = ("orders", "payments")
 

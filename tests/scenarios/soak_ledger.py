@@ -8,12 +8,6 @@ import itertools
 import shutil
 import time
 
-from backup_server import QUICK
-from mysql_group import ROOT, SETTINGS, Server, free_ports
-from platform_run import wait_for
-from replace_help import drop_schemas
-from shop_clients import CLIENTS, ShopClients
-
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
@@ -22,6 +16,11 @@ from steps.backups.physical.unpack import unpack
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.core.errors import StepError
+from tests.help.backups.server import QUICK
+from tests.help.mysql.group import ROOT, SETTINGS, Server, free_ports
+from tests.help.runbooks.replace import drop_schemas
+from tests.scenarios.platform_run import wait_for
+from tests.scenarios.shop_clients import CLIENTS, ShopClients
 
 SIDES = ("debits", "credits")
 STOCK_TABLES, STOCK_ROWS = [f"t{number}" for number in range(4)], 1000

@@ -7,11 +7,10 @@ from collections import Counter
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
-from platform_run import FINAL_PHASES, Finished
-
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.topology import server_addresses
 from steps.core.errors import StepError
+from tests.scenarios.platform_run import FINAL_PHASES, Finished
 
 RUN_SECONDS = 900
 LEGAL_EXITS = {0, 10, 75}

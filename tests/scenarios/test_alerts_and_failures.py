@@ -7,9 +7,6 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
-from alerts_help import alertmanager
-from cluster_health import wait_until_healthy
-from platform_run import Finished, Platform, kill_server, wait_for
 
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import is_over, outputs_of
@@ -20,6 +17,9 @@ from steps.cluster.topology import Member
 from steps.orchestration.incidents.start import read_incident
 from steps.orchestration.incidents.targets import INCIDENTS_LABEL
 from steps.runbooks.dispatch_failure.step import STABLE, TOGETHER
+from tests.help.orchestration.alerts import alertmanager
+from tests.scenarios.cluster_health import wait_until_healthy
+from tests.scenarios.platform_run import Finished, Platform, kill_server, wait_for
 
 pytestmark = pytest.mark.soak
 

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Any
 
 import mysql.connector
 import pytest
-from platform_run import Platform
-from server_state import differences, read_state
+
+from tests.help import PROJECT
+from tests.help.mysql.server_state import differences, read_state
+from tests.scenarios.platform_run import Platform
 
 pytestmark = pytest.mark.soak
 
-CASES = Path(__file__).parents[1] / "data" / "awkward-schemas"
+CASES = PROJECT / "tests/data" / "awkward-schemas"
 TARGET_LIMITS = CASES / "global-limits.sql"
 SOURCE, COPY, CLONED = "awkward", "awkward-copy", "awkward-cloned"
 LONG_QUERY = "SELECT SLEEP(900) FROM shop.orders WHERE id = 1"

@@ -9,16 +9,16 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from cluster_health import topology, wait_until_healthy
-from platform_run import Platform, kill_server
-from run_steps import step_of
-from waiting import eventually
 
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.cluster.credentials import root_credentials
+from tests.help.waiting import eventually
+from tests.scenarios.cluster_health import topology, wait_until_healthy
+from tests.scenarios.platform_run import Platform, kill_server
+from tests.scenarios.run_steps import step_of
 from tiphys.local.process.settings import Settings
 from tiphys.local.s3.credentials import load_or_make
 

@@ -9,8 +9,6 @@ from dataclasses import dataclass
 from typing import Any
 
 import pytest
-from cluster_health import topology, wait_until_healthy
-from platform_run import Finished, Platform, wait_for
 
 from steps.backups.loading.gtids import MAX_TRANSACTIONS, intervals
 from steps.backups.loading.primary import wait_for_primary
@@ -18,6 +16,8 @@ from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
 from steps.runbooks.load_sample_data.data import TABLES
+from tests.scenarios.cluster_health import topology, wait_until_healthy
+from tests.scenarios.platform_run import Finished, Platform, wait_for
 from tiphys.local.process.settings import Settings
 from tiphys.local.s3.credentials import load_or_make
 

@@ -7,11 +7,11 @@ import time
 from typing import Any
 
 import pytest
-from platform_run import Platform
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.topology import read_topology
+from tests.scenarios.platform_run import Platform
 
 pytestmark = pytest.mark.soak
 

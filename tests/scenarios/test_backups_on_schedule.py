@@ -8,8 +8,8 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
-from platform_run import FINAL_PHASES, Finished, Platform, wait_for
 
+from tests.scenarios.platform_run import FINAL_PHASES, Finished, Platform, wait_for
 from tiphys.local.engine.cron import workflow_for
 
 pytestmark = pytest.mark.soak

@@ -7,9 +7,9 @@ import shlex
 from contextlib import closing
 
 import pytest
-from platform_run import start, stop
 
 from steps.clients.s3.bucket import Bucket
+from tests.scenarios.platform_run import start, stop
 from tiphys.local.process.settings import Settings
 from tiphys.local.s3.credentials import load_or_make
 

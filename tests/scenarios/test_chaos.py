@@ -8,21 +8,21 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
-from cluster_health import topology, wait_until_healthy
-from platform_run import Platform, wait_for
 
 from steps.clients.kube import cordon
 from steps.clients.kube.pods import is_ready
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock, journal
+from tests.help import PROJECT
+from tests.scenarios.cluster_health import topology, wait_until_healthy
+from tests.scenarios.platform_run import Platform, wait_for
 
 pytestmark = pytest.mark.soak
 
-BENCH = Path(__file__).parents[2] / "bench"
+BENCH = PROJECT / "bench"
 RUN = "failover-drill-of-this-test"
 
 

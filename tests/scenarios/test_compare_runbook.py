@@ -11,14 +11,14 @@ import time
 from contextlib import suppress
 
 import pytest
-from cluster_health import wait_until_healthy
-from platform_run import Platform, wait_for
-from run_steps import phase, step_of
-from shop_writers import Shop
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.runbooks.compare_members.step import PROGRESS
+from tests.scenarios.cluster_health import wait_until_healthy
+from tests.scenarios.platform_run import Platform, wait_for
+from tests.scenarios.run_steps import phase, step_of
+from tests.scenarios.shop_writers import Shop
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
 

@@ -3,16 +3,16 @@
 import re
 import subprocess
 import sys
-from pathlib import Path
 
 import yaml
-from waiting import eventually
 
 from steps import api
 from steps.cluster.locks import cluster_lock
+from tests.help import PROJECT
+from tests.help.waiting import eventually
 from workflows.building.pack import IMAGE
 
-PAGE = Path(__file__).parents[2] / "docs/python-api.md"
+PAGE = PROJECT / "docs/python-api.md"
 
 
 def test_the_documented_runbook_analyzes_tables_and_releases_the_lock(platform, demo, tmp_path):

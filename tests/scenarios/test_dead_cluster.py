@@ -7,15 +7,15 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from cluster_health import topology, wait_until_healthy
-from damage import crash
-from operator_changes import Changes, recorded
-from platform_run import Platform, wait_for
 
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.names import data_claim
+from tests.help.local.damage import crash
+from tests.scenarios.cluster_health import topology, wait_until_healthy
+from tests.scenarios.operator_changes import Changes, recorded
+from tests.scenarios.platform_run import Platform, wait_for
 from tiphys.local.innodbcluster.names import LABEL_ROLE
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]

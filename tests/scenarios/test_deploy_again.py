@@ -6,14 +6,14 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from cluster_health import topology
-from platform_run import Platform, wait_for
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.old_server import OldServer
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from tests.scenarios.cluster_health import topology
+from tests.scenarios.platform_run import Platform, wait_for
 
 NAME = "again"
 SMALL: dict[str, Any] = {"cluster": NAME, "servers": 2, "routers": 1, "timeout_seconds": 100}

@@ -8,16 +8,16 @@ import subprocess
 from typing import Any
 
 import pytest
-from cluster_health import topology, wait_until_healthy
-from needed_programs import require
-from operator_changes import Changes, recorded
-from platform_run import Finished, Platform
 
 from steps.clients.kube.pods import is_ready
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.health.storage import DISK_HIGH
 from steps.core.errors import StepError
+from tests.help.programs.needed_programs import require
+from tests.scenarios.cluster_health import topology, wait_until_healthy
+from tests.scenarios.operator_changes import Changes, recorded
+from tests.scenarios.platform_run import Finished, Platform
 
 
 def run_sql(platform: Platform, cluster: str, host: str, port: int, sql: str) -> list[Any]:

@@ -11,15 +11,16 @@ from typing import Any
 
 import pytest
 import yaml
-from cluster_health import ledgers, lock_of, topology, wait_until_healthy
-from operator_changes import Changes
-from platform_run import Platform, wait_for
-from run_steps import phase, running_pods, step_phases
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
+from tests.help import PROJECT
+from tests.scenarios.cluster_health import ledgers, lock_of, topology, wait_until_healthy
+from tests.scenarios.operator_changes import Changes
+from tests.scenarios.platform_run import Platform, wait_for
+from tests.scenarios.run_steps import phase, running_pods, step_phases
 
-EXAMPLE = Path(__file__).parents[2] / "examples/webapp"
+EXAMPLE = PROJECT / "examples/webapp"
 OUTPUTS = {
     "verdict",
     "write-downtime-seconds",

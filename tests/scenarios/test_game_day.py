@@ -5,10 +5,9 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from platform_run import Platform
-from run_steps import step_phases
-
 from steps.cluster.topology import read_topology
+from tests.scenarios.platform_run import Platform
+from tests.scenarios.run_steps import step_phases
 
 QUICK = "steady-seconds=1;settle-seconds=1;max-write-downtime-seconds=120"
 

@@ -6,10 +6,10 @@ import os
 import shlex
 
 import pytest
-from import_help import DUMP_OPTIONS, SHOP, contents, run_client
 
 from steps.cluster.credentials import root_credentials
 from steps.cluster.topology import read_topology
+from tests.help.runbooks.import_sql import DUMP_OPTIONS, SHOP, contents, run_client
 
 CLUSTER = "imported"
 

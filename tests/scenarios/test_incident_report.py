@@ -11,12 +11,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from cluster_health import topology, wait_until_healthy
-from platform_run import Finished, Platform, wait_for
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.topology import Member
+from tests.scenarios.cluster_health import topology, wait_until_healthy
+from tests.scenarios.platform_run import Finished, Platform, wait_for
 
 CLUSTER = "orders"
 

@@ -9,14 +9,13 @@ import subprocess
 import sys
 from pathlib import Path
 
-from platform_help import free_network
-from platform_run import Platform
-from taken_port import taken_port
-
 from steps.runbooks.load_sample_data.data import MIN_ROWS
+from tests.help import PROJECT
+from tests.help.local.platform import free_network
+from tests.help.local.taken_port import taken_port
+from tests.scenarios.platform_run import Platform
 from tiphys.local.process.settings import Settings
 
-PROJECT = Path(__file__).parents[2]
 BIN = Path(sys.executable).parent
 
 

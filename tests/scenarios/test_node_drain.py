@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from cluster_health import ledgers, lock_of, pending_work, topology, wait_until_healthy
-from platform_run import Platform, wait_for
-from run_steps import phase, running_pods
 
 from steps.clients.kube import cordon
 from steps.clients.kube.pods import is_ready
+from tests.scenarios.cluster_health import ledgers, lock_of, pending_work, topology, wait_until_healthy
+from tests.scenarios.platform_run import Platform, wait_for
+from tests.scenarios.run_steps import phase, running_pods
 
 BUDGET = "holds-all"
 

@@ -1,10 +1,10 @@
 """Tests of notifications from real runs. One receiver stays up, and the other is down for several runs of `reap`."""
 
 import pytest
-from notify_help import receiving, secret
-from platform_run import Platform, wait_for
 
 from steps.clients.kube.workflows import running_steps, suspended_nodes
+from tests.help.orchestration.notify import receiving, secret
+from tests.scenarios.platform_run import Platform, wait_for
 
 
 @pytest.mark.soak

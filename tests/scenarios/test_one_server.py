@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from platform_run import Platform, older_version, wait_for
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
+from tests.scenarios.platform_run import Platform, older_version, wait_for
 from tiphys.local.mysql.packages import find
 
 

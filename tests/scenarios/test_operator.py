@@ -15,9 +15,9 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
-from platform_run import Platform, kill_server
-from waiting import eventually_async
 
+from tests.help.waiting import eventually_async
+from tests.scenarios.platform_run import Platform, kill_server
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import NotFound
 from tiphys.local.api.objects import decode_secret

@@ -7,10 +7,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-from platform_run import TIPHYS, wait_for
-from shop_writers import Shop, connect
 
 from steps.clients.mysql.connection import query
+from tests.scenarios.platform_run import TIPHYS, wait_for
+from tests.scenarios.shop_writers import Shop, connect
 
 CLUSTER = "pasted"
 PRICES = "SELECT SUM(price), SUM(views) FROM shop.`价 格`"

@@ -8,14 +8,14 @@ from contextlib import suppress
 from typing import Any
 
 import pytest
-from cluster_health import lock_of, wait_until_healthy
-from platform_run import Platform, wait_for
 
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
+from tests.scenarios.cluster_health import lock_of, wait_until_healthy
+from tests.scenarios.platform_run import Platform, wait_for
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
 

@@ -19,13 +19,7 @@ from contextlib import ExitStack, suppress
 from functools import partial
 
 import pytest
-from backup_server import lone_server, test_address
-from cluster_health import topology, wait_until_healthy
 from mysql.connector import ProgrammingError
-from platform_run import FINAL_PHASES, kill_server, wait_for
-from shop_clients import NO_TABLE
-from soak_ledger import STOCK_TABLES, Ledger, check_dump, check_physical, is_whole, numbers, read_stock
-from soak_runs import Timeline
 
 from steps.backups.catalog.listing import finished_backups, read_catalog
 from steps.backups.dump_format.layout import backup_prefix
@@ -36,6 +30,12 @@ from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.locks import cluster_lock, journal
 from steps.core.errors import StepError
 from steps.core.polling import poll
+from tests.help.backups.server import lone_server, test_address
+from tests.scenarios.cluster_health import topology, wait_until_healthy
+from tests.scenarios.platform_run import FINAL_PHASES, kill_server, wait_for
+from tests.scenarios.shop_clients import NO_TABLE
+from tests.scenarios.soak_ledger import STOCK_TABLES, Ledger, check_dump, check_physical, is_whole, numbers, read_stock
+from tests.scenarios.soak_runs import Timeline
 from tiphys.clients.cluster import Address, Cluster
 from tiphys.clients.s3 import bucket_of
 

@@ -11,14 +11,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from cluster_health import lock_of, topology, wait_until_healthy
-from operator_changes import Changes
-from platform_run import Platform, wait_for
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.core.errors import Temporary
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
+from tests.scenarios.cluster_health import lock_of, topology, wait_until_healthy
+from tests.scenarios.operator_changes import Changes
+from tests.scenarios.platform_run import Platform, wait_for
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
 ERRANT = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:1"

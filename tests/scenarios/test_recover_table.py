@@ -4,15 +4,15 @@ import json
 from contextlib import contextmanager
 
 import pytest
-from cluster_health import topology
-from platform_run import wait_for
-from shop_writers import Shop, connect
 
 from steps.backups.scratch.cluster import scratch_name
 from steps.clients.mysql.connection import query
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
+from tests.scenarios.cluster_health import topology
+from tests.scenarios.platform_run import wait_for
+from tests.scenarios.shop_writers import Shop, connect
 
 CLUSTER = "tables"
 

@@ -12,11 +12,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 import pytest
-from cluster_health import lock_of, topology
-from damage import crash, server_files
-from outages import NAME, PODS, Outages, assert_one_primary
-from platform_run import Finished, Platform, wait_for
-from run_steps import phase
 
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of, why_not_ready
@@ -25,6 +20,11 @@ from steps.cluster.locks.record import ClusterLock
 from steps.cluster.operator.names import data_claim
 from steps.core.errors import StepError
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
+from tests.help.local.damage import crash, server_files
+from tests.scenarios.cluster_health import lock_of, topology
+from tests.scenarios.outages import NAME, PODS, Outages, assert_one_primary
+from tests.scenarios.platform_run import Finished, Platform, wait_for
+from tests.scenarios.run_steps import phase
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(2400)]
 SEEDS = [int(seed) for seed in os.environ.get("TIPHYS_SOAK_SEEDS", "1,2,5,7").replace(",", " ").split()]

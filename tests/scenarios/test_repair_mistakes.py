@@ -18,17 +18,17 @@ from datetime import UTC, datetime
 from functools import partial
 
 import pytest
-from backup_keys import new_key
-from cluster_health import topology, wait_until_healthy
-from platform_run import TIPHYS, kill_server, wait_for
-from run_steps import step_of
-from shop_clients import ACTIVE, CUSTOMERS, NO_PARENT, NO_TABLE, TABLES, ShopClients
-from shop_writers import Shop, connect
-from waiting import eventually
 
 from steps.clients.mysql.connection import query
 from steps.cluster.locks import cluster_lock
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
+from tests.help.backups.keys import new_key
+from tests.help.waiting import eventually
+from tests.scenarios.cluster_health import topology, wait_until_healthy
+from tests.scenarios.platform_run import TIPHYS, kill_server, wait_for
+from tests.scenarios.run_steps import step_of
+from tests.scenarios.shop_clients import ACTIVE, CUSTOMERS, NO_PARENT, NO_TABLE, TABLES, ShopClients
+from tests.scenarios.shop_writers import Shop, connect
 
 CLUSTER = "mistakes"
 WRONG_DELETE = f"DELETE FROM shop.customers WHERE id <= {CUSTOMERS // 2}"

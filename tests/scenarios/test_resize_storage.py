@@ -10,15 +10,15 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 import pytest
-from cluster_health import lock_of, wait_until_healthy
-from platform_run import Platform, wait_for
-from shop_writers import Shop, connect
 
 from steps.clients.mysql.connection import query
 from steps.cluster.operator.data_volumes import size_in_spec
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from steps.runbooks.resize_storage.stateful_set import saved_name, template_size
+from tests.scenarios.cluster_health import lock_of, wait_until_healthy
+from tests.scenarios.platform_run import Platform, wait_for
+from tests.scenarios.shop_writers import Shop, connect
 from tiphys.local.process.launch import main_process
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]

@@ -6,9 +6,6 @@ from contextlib import suppress
 from dataclasses import replace
 
 import pytest
-from cluster_health import topology
-from shop_writers import Shop, connect
-from waiting import eventually
 
 from steps.backups.encryption import SECRET
 from steps.backups.physical.seeding.recipient import accepts
@@ -17,6 +14,9 @@ from steps.cluster.credentials import root_credentials
 from steps.cluster.divergence import compare_members
 from steps.cluster.topology import server_addresses
 from steps.core.errors import StepError
+from tests.help.waiting import eventually
+from tests.scenarios.cluster_health import topology
+from tests.scenarios.shop_writers import Shop, connect
 
 SOURCE = "seeds"
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]

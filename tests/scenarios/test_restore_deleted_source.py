@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import pytest
-from chart_cluster import RESOURCES
-from cluster_health import topology
-from platform_run import Platform, wait_for
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.spec.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest, new_cluster, root_secret
+from tests.help.cluster.chart_cluster import RESOURCES
+from tests.scenarios.cluster_health import topology
+from tests.scenarios.platform_run import Platform, wait_for
 from tiphys.local.innodbcluster.names import ANNOTATION_OPERATOR
 
 pytestmark = pytest.mark.soak

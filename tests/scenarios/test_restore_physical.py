@@ -9,10 +9,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
-from cluster_health import topology
-from platform_run import wait_for
-from shop_writers import Shop, connect
-from waiting import eventually
 
 from steps.backups.encryption import SECRET
 from steps.backups.physical.seeding.recipient import accepts
@@ -24,6 +20,10 @@ from steps.cluster.locks import journal
 from steps.cluster.topology import server_addresses
 from steps.core.errors import StepError
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
+from tests.help.waiting import eventually
+from tests.scenarios.cluster_health import topology
+from tests.scenarios.platform_run import wait_for
+from tests.scenarios.shop_writers import Shop, connect
 from tiphys.local.containers.init_db import NO_SUPERVISOR
 
 SOURCE, COPY = "files", "files-copy"

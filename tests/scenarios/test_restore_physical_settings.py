@@ -4,11 +4,11 @@ import base64
 import os
 
 import pytest
-from cluster_health import topology
-from shop_writers import Shop, connect
 
 from steps.backups.encryption import SECRET
 from steps.clients.mysql.connection import query
+from tests.scenarios.cluster_health import topology
+from tests.scenarios.shop_writers import Shop, connect
 
 SOURCE, COPY, LOADED, BROKEN = "tuned", "tuned-copy", "tuned-loaded", "tuned-broken"
 SETUP = (

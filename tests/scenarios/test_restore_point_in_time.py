@@ -10,11 +10,6 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 import pytest
-from cluster_health import topology, wait_until_healthy
-from platform_run import kill_server
-from shop_writers import TABLES, Shop, connect
-from shop_writers import shop as shop  # Imported as a pytest fixture.
-from waiting import eventually
 
 from steps.backups.binlogs.replay.channel import executed
 from steps.backups.scratch.cluster import scratch_name
@@ -23,6 +18,11 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.credentials import root_credentials
 from steps.cluster.divergence import compare_members
 from steps.cluster.restores.recovery import has_channel
+from tests.help.waiting import eventually
+from tests.scenarios.cluster_health import topology, wait_until_healthy
+from tests.scenarios.platform_run import kill_server
+from tests.scenarios.shop_writers import TABLES, Shop, connect
+from tests.scenarios.shop_writers import shop as shop  # Imported as a pytest fixture.
 
 
 def test_recovery_with_skip_gtid_restores_a_dropped_table(shop):

@@ -5,15 +5,15 @@ from __future__ import annotations
 import time
 
 import pytest
-from cluster_health import ledgers, lock_of, topology, wait_until_healthy
-from operator_changes import Changes
-from platform_run import Platform, kill_server, wait_for
 
 from steps.clients.kube.pods import is_ready
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.topology import Topology
 from steps.cluster.waiting import ClusterSnapshot, read_cluster
+from tests.scenarios.cluster_health import ledgers, lock_of, topology, wait_until_healthy
+from tests.scenarios.operator_changes import Changes
+from tests.scenarios.platform_run import Platform, kill_server, wait_for
 
 TRIES = 5
 

@@ -11,16 +11,16 @@ from contextlib import suppress
 from functools import partial
 
 import pytest
-from cluster_health import lock_of, topology, wait_until_healthy
-from login_loop import accepts, login_loop
-from platform_run import FINAL_PHASES, Finished, Platform, kill_server, wait_for
-from shop_writers import Shop, connect
 
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, query, session
 from steps.cluster.operator.accounts import account_for
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from steps.runbooks.rotate_credentials.secret import ACCOUNTS, read_secret
+from tests.help.mysql.login_loop import accepts, login_loop
+from tests.scenarios.cluster_health import lock_of, topology, wait_until_healthy
+from tests.scenarios.platform_run import FINAL_PHASES, Finished, Platform, kill_server, wait_for
+from tests.scenarios.shop_writers import Shop, connect
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
 CLUSTER, ALL = "rotated", "root,operator,router"

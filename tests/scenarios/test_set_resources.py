@@ -9,8 +9,6 @@ from contextlib import suppress
 from typing import Any
 
 import pytest
-from cluster_health import ledgers, lock_of, topology, wait_until_healthy
-from platform_run import Platform, wait_for
 
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, query, session
@@ -21,6 +19,8 @@ from steps.cluster.topology import server_addresses
 from steps.core.errors import StepError
 from steps.runbooks.set_resources.buffer_pool import POOL
 from steps.runbooks.set_resources.sizes import MIB
+from tests.scenarios.cluster_health import ledgers, lock_of, topology, wait_until_healthy
+from tests.scenarios.platform_run import Platform, wait_for
 
 pytestmark = pytest.mark.soak
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from cluster_health import topology, wait_until_healthy
-from platform_run import Platform, wait_for
+
+from tests.scenarios.cluster_health import topology, wait_until_healthy
+from tests.scenarios.platform_run import Platform, wait_for
 
 
 @pytest.fixture

@@ -4,14 +4,14 @@ import base64
 import os
 
 import pytest
-from cluster_health import topology
-from platform_run import wait_for
 
 from steps.backups.physical.seeding.recipient import accepts
 from steps.clients.mysql.connection import Credentials, query
 from steps.cluster.credentials import root_credentials
 from steps.cluster.primary import primary_session
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from tests.scenarios.cluster_health import topology
+from tests.scenarios.platform_run import wait_for
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
 

@@ -7,11 +7,11 @@ import json
 from typing import Any
 
 import pytest
-from cluster_health import ledgers, lock_of, topology, wait_until_healthy
-from operator_changes import Changes
-from platform_run import Finished, Platform, wait_for
-from run_steps import phase, step_phases
 
+from tests.scenarios.cluster_health import ledgers, lock_of, topology, wait_until_healthy
+from tests.scenarios.operator_changes import Changes
+from tests.scenarios.platform_run import Finished, Platform, wait_for
+from tests.scenarios.run_steps import phase, step_phases
 from tiphys.local.api.client import Kube
 from tiphys.local.process.settings import NAMESPACE
 

@@ -11,12 +11,12 @@ from contextlib import contextmanager
 from datetime import UTC, datetime
 
 import pytest
-from cluster_health import topology
-from shop_writers import connect
-from waiting import eventually
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
 from steps.cluster.credentials import root_credentials
+from tests.help.waiting import eventually
+from tests.scenarios.cluster_health import topology
+from tests.scenarios.shop_writers import connect
 
 CLUSTER = "deploy"
 ITEMS, WRONG, CLIENTS = 400, 300, 4

@@ -3,14 +3,14 @@
 import json
 
 import pytest
-from platform_run import wait_for
-from shop_writers import Shop, connect
 
 from steps.backups.binlogs.replay.channel import executed
 from steps.clients.mysql.connection import query
 from steps.cluster.locks import cluster_lock
 from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
+from tests.scenarios.platform_run import wait_for
+from tests.scenarios.shop_writers import Shop, connect
 
 CLUSTER = "undo"
 ROWS = 400

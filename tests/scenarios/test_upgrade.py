@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from cluster_health import wait_until_healthy
-from platform_run import Platform, older_version
 
+from tests.scenarios.cluster_health import wait_until_healthy
+from tests.scenarios.platform_run import Platform, older_version
 from tiphys.local.mysql.packages import find
 
 

@@ -3,12 +3,12 @@
 import json
 
 import pytest
-from cluster_health import topology
-from shop_writers import connect
-from shop_writers import shop as shop  # Imported as a pytest fixture.
 
 from steps.clients.mysql.connection import query
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
+from tests.scenarios.cluster_health import topology
+from tests.scenarios.shop_writers import connect
+from tests.scenarios.shop_writers import shop as shop  # Imported as a pytest fixture.
 
 ANNOTATION = "tiphys.dev/verify-backup"
 

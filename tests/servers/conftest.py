@@ -8,12 +8,22 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from mysql_group import MEMBER, THREE, Server, as_new, group_as_new, mysql_group
-from recovery_help import archive_bucket, archive_client, copy, second_server, source, standalone
-from rerun_help import pytest_runtest_setup
-from server_fixtures import api, bucket, empty_bucket, faulty, kube, moto_bucket, moto_client, own_api, own_moto_bucket
 
 from steps.clients.mysql.driver import tls_context
+from tests.help.backups.recovery import archive_bucket, archive_client, copy, second_server, source, standalone
+from tests.help.mysql.group import MEMBER, THREE, Server, as_new, group_as_new, mysql_group
+from tests.help.reruns import pytest_runtest_setup
+from tests.help.server_fixtures import (
+    api,
+    bucket,
+    empty_bucket,
+    faulty,
+    kube,
+    moto_bucket,
+    moto_client,
+    own_api,
+    own_moto_bucket,
+)
 
 __all__ = [
     "api",
@@ -68,7 +78,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
     result = yield  # Tests that were deselected are removed from `items` during this yield.
     fixtures: dict[Path, set[str]] = defaultdict(set)
     for item in items:
-        if item.path.parent == HERE:
+        if item.path.is_relative_to(HERE):
             fixtures[item.path].update(item.fixturenames)
     groups = {path: group_of(path, used) for path, used in fixtures.items()}
     for item in items:

@@ -7,10 +7,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 
-from backup_server import alone, wait_for_a_free_name
-from mysql_group import GROUP, ROOT
-from waiting import eventually
-
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.archive.piece_file import open_piece
 from steps.backups.binlogs.lineage import HistoryForked
@@ -29,6 +25,9 @@ from steps.runbooks.archive_binlogs.archiver import Archiver
 from steps.runbooks.archive_binlogs.history import end_history, history_of, open_history
 from steps.runbooks.archive_binlogs.monitor import Monitor
 from steps.runbooks.backup.step import back_up
+from tests.help.backups.server import alone, wait_for_a_free_name
+from tests.help.mysql.group import GROUP, ROOT
+from tests.help.waiting import eventually
 
 
 @contextmanager

@@ -5,9 +5,6 @@ import os
 import shutil
 from contextlib import contextmanager
 
-from backup_server import QUICK, alone, test_address, unique_cluster
-from mysql_group import ROOT, SETTINGS, Server, free_ports
-
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
@@ -19,6 +16,8 @@ from steps.backups.physical.stored import PhysicalBackup
 from steps.clients.mysql.connection import query, quoted, session
 from steps.clients.s3.inventory import list_uploads
 from steps.runbooks.backup.step import back_up
+from tests.help.backups.server import QUICK, alone, test_address, unique_cluster
+from tests.help.mysql.group import ROOT, SETTINGS, Server, free_ports
 from tiphys.local.mysql import packages as mysql_packages
 
 KEY = {"TIPHYS_BACKUP_KEY": base64.b64encode(bytes(range(32))).decode()}

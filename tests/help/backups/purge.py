@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import subprocess
 
-from apiserver_help import object_of
-from book_help import make_book
-from group_cluster import make_pod, run
-from mysql_group import ROOT
-
 from steps.clients.kube.api import ExecResult
 from steps.runbooks.purge_binlogs.step import purge_binlogs
+from tests.help.cluster.group_cluster import make_pod, run
+from tests.help.drills.journal import make_book
+from tests.help.local.apiserver import object_of
+from tests.help.mysql.group import ROOT
 
 
 def execute_here(_kube, _pod, _container, command, *, timeout):

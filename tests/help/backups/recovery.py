@@ -3,14 +3,14 @@
 from contextlib import contextmanager
 
 import pytest
-from backup_server import lone_server, test_address, versity_bucket
-from binlog_help import Archived, sql
-from mysql_group import ROOT, as_new
-from server_fixtures import new_bucket
 
 from steps.backups.dump_format.source_settings import LIMITS, RESULTS
 from steps.backups.loading.rows import Target
 from steps.backups.recovery.run import recover
+from tests.help.backups.binlogs import Archived, sql
+from tests.help.backups.server import lone_server, test_address, versity_bucket
+from tests.help.mysql.group import ROOT, as_new
+from tests.help.server_fixtures import new_bucket
 
 SECOND_ADDRESS = test_address(96, 42)
 CHANGED_SETTINGS = (*RESULTS, *LIMITS, "partial_revokes", "event_scheduler")

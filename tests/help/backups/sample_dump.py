@@ -11,8 +11,6 @@ from typing import Any
 
 import pytest
 import zstandard
-from killing import Killed
-from mysql_group import MEMBER, ROOT
 
 from steps.backups.catalog.manifest import File, Manifest
 from steps.backups.dump_format import layout
@@ -20,8 +18,11 @@ from steps.backups.dump_format.source import FolderSource, Stream
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query
 from steps.runbooks.restore.step import RestoreOutputs, restore_from
+from tests.help import PROJECT
+from tests.help.killing import Killed
+from tests.help.mysql.group import MEMBER, ROOT
 
-SAMPLE_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
+SAMPLE_DUMP = PROJECT / "tests/data" / "mysqlsh-dump"
 SUMS = {
     "shop.customer": 2820272405,
     "shop.orders": 3656933838,

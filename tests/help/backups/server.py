@@ -16,15 +16,15 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from mysql_group import ROOT, SETTINGS, Server, as_new, free_ports
-from platform_help import own_subnet
-from waiting import eventually
 
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import abort_upload, list_uploads
 from steps.clients.s3.settings import Settings
 from steps.cluster.topology import Member, Topology
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.group import ROOT, SETTINGS, Server, as_new, free_ports
+from tests.help.waiting import eventually
 from tiphys.local.mysql import packages as mysql_packages
 from tiphys.local.s3.programs import find_versitygw, keeps_attributes
 

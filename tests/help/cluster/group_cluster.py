@@ -7,14 +7,14 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer, object_of
-from book_help import make_book
-from mysql_group import ROOT, THREE, Server
-from platform_help import own_subnet
-from router_help import router
 
 from steps.clients.mysql.connection import close, query
 from steps.cluster.client import CLUSTER_LABEL, Kube
+from tests.help.drills.journal import make_book
+from tests.help.local.apiserver import ApiServer, object_of
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.group import ROOT, THREE, Server
+from tests.help.mysql.router import router
 
 NET = own_subnet(86)
 ROUTER = f"{NET}.20"

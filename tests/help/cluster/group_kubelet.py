@@ -6,14 +6,13 @@ import threading
 import time
 from typing import Any
 
-from apiserver_help import object_of
-from book_help import make_book
-from mysql_group import FORGET, REGISTER, ROOT, Server
-from waiting import eventually
-
 from steps.clients.mysql.connection import close, connect, query
 from steps.cluster.client import Kube
 from steps.cluster.topology import read_topology
+from tests.help.drills.journal import make_book
+from tests.help.local.apiserver import object_of
+from tests.help.mysql.group import FORGET, REGISTER, ROOT, Server
+from tests.help.waiting import eventually
 
 READY = [{"type": "Ready", "status": "True"}]
 REGISTER_SECONDS = 2.0

@@ -21,10 +21,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from platform_help import free_network
-from waiting import eventually
 
 from steps.cluster import client
+from tests.help.local.platform import free_network
+from tests.help.waiting import eventually
 from tiphys.local.apiserver.__main__ import serve
 from tiphys.local.platform.access import write_kubeconfig
 from tiphys.local.process.service import JsonLines

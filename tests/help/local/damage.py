@@ -8,12 +8,11 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 
-from waiting import eventually
-
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
+from tests.help.waiting import eventually
 
 DICTIONARY = "mysql.ibd"
 INTACT = "mysql.ibd.intact"

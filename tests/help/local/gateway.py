@@ -15,14 +15,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from apiserver_help import ApiServer
-from platform_help import NO_PUBLIC_CAS, free_port
-from waiting import eventually
-
 from eventsources.runbooks import event_source
 from eventsources.triggerable import Runbook
 from sensors.runbooks import sensor
 from steps.core.parameters import CLUSTER_NAME, Parameter
+from tests.help.local.apiserver import ApiServer
+from tests.help.local.platform import NO_PUBLIC_CAS, free_port
+from tests.help.waiting import eventually
 from tiphys.local.api.client import Kube
 from tiphys.local.process.settings import Settings
 

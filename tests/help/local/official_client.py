@@ -3,8 +3,9 @@
 from collections.abc import Iterator
 
 import pytest
-from apiserver_help import ApiServer
 from kubernetes import client, config
+
+from tests.help.local.apiserver import ApiServer
 
 NAMESPACE = "default"
 

@@ -11,9 +11,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from platform_help import PATIENCE, free_network
-from waiting import eventually_async
-
+from tests.help.local.platform import PATIENCE, free_network
+from tests.help.waiting import eventually_async
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import NotFound
 from tiphys.local.process.launch import main_process

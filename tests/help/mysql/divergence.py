@@ -3,11 +3,11 @@
 from contextlib import contextmanager
 
 import pytest
-from binlog_help import sql
-from mysql_group import GROUP
-from waiting import eventually
 
 from steps.clients.mysql.gtid import GtidSet
+from tests.help.backups.binlogs import sql
+from tests.help.mysql.group import GROUP
+from tests.help.waiting import eventually
 
 
 @pytest.fixture(autouse=True)

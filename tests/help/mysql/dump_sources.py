@@ -8,13 +8,14 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import mysql.connector
-from waiting import eventually
 
 from steps.clients.mysql.connection import query, quoted
+from tests.help import PROJECT
+from tests.help.waiting import eventually
 from tiphys.local.mysql import packages, versions
 from tiphys.local.mysql.installation import MySQL, unpacked
 
-DATABASE = Path(__file__).parents[1] / "data" / "dump-source.sql"
+DATABASE = PROJECT / "tests/data" / "dump-source.sql"
 SCHEMAS = ("shop", "shop é-2")
 _PORTABLE = {
     "schemata": ("schema_name", "default_collation_name"),

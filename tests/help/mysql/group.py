@@ -11,9 +11,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from platform_help import free_ports, own_subnet
-
 from steps.clients.mysql.connection import Credentials, close, connect, query
+from tests.help.local.platform import free_ports, own_subnet
 from tiphys.local.innodbcluster.metadata import SCHEMA, schema_statements
 from tiphys.local.mysql import packages as mysql_packages
 

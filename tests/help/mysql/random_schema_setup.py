@@ -6,9 +6,8 @@ import os
 import random
 from typing import Any
 
-from server_state import SYSTEM_SCHEMAS, SYSTEM_USERS, quote
-
 from steps.clients.mysql.connection import query
+from tests.help.mysql.server_state import SYSTEM_SCHEMAS, SYSTEM_USERS, quote
 
 SEED = int(os.environ.get("TIPHYS_SEED") or random.randrange(10**9))
 TARGET_SETTINGS = (

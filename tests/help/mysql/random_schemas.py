@@ -8,7 +8,7 @@ from __future__ import annotations
 import random
 from collections.abc import Iterator
 
-from server_state import quote
+from tests.help.mysql.server_state import quote
 
 NAMES = (
     "plain",

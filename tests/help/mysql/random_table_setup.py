@@ -9,9 +9,9 @@ from typing import Any
 
 import mysql.connector
 from hypothesis import HealthCheck, Phase, given, settings
-from random_tables import Table, quoted, table
 
 from steps.clients.mysql.connection import query
+from tests.help.mysql.random_tables import Table, quoted, table
 
 EXAMPLES = int(os.environ.get("TIPHYS_EXAMPLES", "100"))
 SCHEMAS = ["plain", "odd `n@me`.%s ü漢'\"", "x" * 64, "tab\tback\\slash%20@1.tsv"]

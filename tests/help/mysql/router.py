@@ -14,16 +14,17 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
 import mysql.connector
-from mysql_group import ROOT
-from waiting import eventually
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, close, connect, query
+from tests.help import PROJECT
+from tests.help.mysql.group import ROOT
+from tests.help.waiting import eventually
 
 
 @contextmanager
 def router(address: str, servers: list[str]) -> Iterator[None]:
     """Listen on the Router's read-write port at `address`, and forward to `servers`."""
-    process = subprocess.Popen([sys.executable, __file__, address, *servers])
+    process = subprocess.Popen([sys.executable, "-m", __name__, address, *servers], cwd=PROJECT)
     try:
         eventually(lambda: _listens(address))
         yield

@@ -8,10 +8,10 @@ import threading
 import time
 
 import pytest
-from binlog_help import sql
-from mysql_group import Server
 
 from steps.clients.mysql.connection import close, query
+from tests.help.backups.binlogs import sql
+from tests.help.mysql.group import Server
 from tiphys.local.innodbcluster.sql import SqlError
 
 

@@ -8,15 +8,15 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from apiserver_help import object_of
-from group_cluster import make_pod
-from mysql_group import ROOT, Server
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, close, query, session
 from steps.clients.mysql.tls import VARIABLE
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.spec import scratch_tls
+from tests.help.cluster.group_cluster import make_pod
+from tests.help.local.apiserver import object_of
+from tests.help.mysql.group import ROOT, Server
 
 SERVICE = "demo-instances.tiphys.svc.cluster.local"
 Present = Callable[[dict[str, str] | None], None]

@@ -12,11 +12,10 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-from needed_programs import require
-from platform_help import free_port
-from waiting import eventually
-
 from sensors import alerts as sensor
+from tests.help.local.platform import free_port
+from tests.help.programs.needed_programs import require
+from tests.help.waiting import eventually
 from tiphys.local.events.resource_source import resource_event
 from tiphys.local.events.triggers import EventIgnored, trigger_workflows
 

@@ -10,9 +10,8 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from http_help import Quiet, serving
-
 from steps.orchestration.notify.state import stamp
+from tests.help.http_server import Quiet, serving
 
 START = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)
 

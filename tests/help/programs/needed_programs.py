@@ -1,7 +1,9 @@
 """Installs and finds the programs that tests need, and reports the tests that were skipped.
 
-needed_programs.py install [PROGRAM...]    install the missing programs; the default is those of `make test`
-needed_programs.py report                  list what was skipped, and fail if it is too much
+Run it with `python -m` and one of these commands:
+
+install [PROGRAM...]    install the missing programs; the default is those of `make test`
+report                  list what was skipped, and fail if it is too much
 """
 
 from __future__ import annotations
@@ -16,10 +18,9 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import conda_programs
-import debian_programs
 import pytest
 
+from tests.help.programs import conda_programs, debian_programs
 from tiphys.local.mysql.debian_packages import DownloadFailed
 from tiphys.local.s3 import build
 

@@ -7,9 +7,8 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 
-from mysql_group import Server
-
 from steps.clients.mysql.connection import query
+from tests.help.mysql.group import Server
 
 _BURST = """CREATE PROCEDURE IF NOT EXISTS busy.burst(client INT) BEGIN
     DECLARE n INT DEFAULT 0;

@@ -3,12 +3,11 @@
 import os
 import subprocess
 
-from mysql_group import ROOT
-
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session
 from steps.runbooks.import_sql.load import Request, import_file
 from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
+from tests.help.mysql.group import ROOT
 from tiphys.local.mysql import packages
 
 SHOP = r"""

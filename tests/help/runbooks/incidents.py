@@ -8,11 +8,11 @@ import json
 import lzma
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 from typing import Any
 
 from steps.cluster.topology import Member, View
 from steps.runbooks.incident_report.evidence import Evidence, MemberState, container_runs
+from tests.help import PROJECT
 
 PODS = ("demo-0", "demo-1", "demo-2")
 GROUP = "074fbc20-1d87-5ebc-91e2-43a5dca46a12"
@@ -20,7 +20,7 @@ GROUP = "074fbc20-1d87-5ebc-91e2-43a5dca46a12"
 
 @functools.cache
 def _load(name: str) -> dict[str, Any]:
-    return json.loads(lzma.decompress((Path(__file__).parents[1] / f"data/incidents/{name}.json.xz").read_bytes()))
+    return json.loads(lzma.decompress((PROJECT / f"tests/data/incidents/{name}.json.xz").read_bytes()))
 
 
 def members(online: Sequence[str]) -> dict[str, MemberState]:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from apiserver_help import ApiServer
-from book_help import make_book
 
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
 from steps.runbooks.reap.step import reap
+from tests.help.drills.journal import make_book
+from tests.help.local.apiserver import ApiServer
 
 FAULT = "of-this-test"
 

@@ -11,9 +11,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from backup_server import alone
-from killing import Killed
-from mysql_group import ROOT
 
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.server_schema import Selection
@@ -22,6 +19,9 @@ from steps.clients.mysql import driver
 from steps.clients.mysql.connection import query, quoted
 from steps.clients.s3.bucket import Bucket
 from steps.runbooks.backup.step import back_up
+from tests.help.backups.server import alone
+from tests.help.killing import Killed
+from tests.help.mysql.group import ROOT
 
 READS = re.compile(r"\s*(SELECT|SHOW|USE|(/\*!\d+ )?SET (?!GLOBAL))", re.IGNORECASE)
 

@@ -9,9 +9,6 @@ import tempfile
 import uuid
 from pathlib import Path
 
-from binlog_help import sql
-from mysql_group import ROOT
-
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.members import read_logs
 from steps.backups.catalog.listing import parse_time
@@ -21,6 +18,9 @@ from steps.clients.s3.bucket import Bucket
 from steps.core.errors import Temporary
 from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, LiveCluster, Request
 from steps.runbooks.undo_transaction.run import undo
+from tests.help import PROJECT
+from tests.help.backups.binlogs import sql
+from tests.help.mysql.group import ROOT
 
 
 def commit(source, *statements):
@@ -82,8 +82,10 @@ def start_undo(source, gtids, workflow, **options):
         "request": {"gtids": str(gtids), "workflow": workflow, **options},
     }
     environment = {**os.environ, "AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret-of-tests"}
-    command = [sys.executable, __file__, json.dumps(arguments)]
-    return subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    command = [sys.executable, "-m", __name__, json.dumps(arguments)]
+    return subprocess.Popen(
+        command, cwd=PROJECT, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+    )
 
 
 def work_tables(server):

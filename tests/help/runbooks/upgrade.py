@@ -7,10 +7,6 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from apiserver_help import object_of
-from group_kubelet import Kubelet
-from mysql_group import Server
-from waiting import eventually
 
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
@@ -19,6 +15,10 @@ from steps.cluster.restarts import restart
 from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
 from steps.cluster.topology import read_topology
 from steps.runbooks.upgrade_cluster.step import UpgradeClusterOutputs, upgrade_cluster
+from tests.help.cluster.group_kubelet import Kubelet
+from tests.help.local.apiserver import object_of
+from tests.help.mysql.group import Server
+from tests.help.waiting import eventually
 
 RUN = "upgrade-1"
 ROLLING = {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}}

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from botocore.exceptions import BotoCoreError, ClientError
-from platform_help import own_subnet
 
 from steps.clients.s3.bucket import Bucket
+from tests.help.local.platform import own_subnet
 from tiphys.local.process.settings import Settings
 from tiphys.local.s3 import programs
 from tiphys.local.s3.credentials import Credentials, list_bucket, load_or_make

@@ -4,10 +4,10 @@ import base64
 import json
 
 import pytest
-from binlog_help import Archived, sql
 from click.testing import CliRunner
-from mysql_group import as_new
 
+from tests.help.backups.binlogs import Archived, sql
+from tests.help.mysql.group import as_new
 from tiphys.cli import cli
 
 

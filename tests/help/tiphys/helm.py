@@ -11,9 +11,10 @@ from typing import Any
 
 import pytest
 import yaml
-from needed_programs import require
 
-PROJECT = Path(__file__).parents[2]
+from tests.help import PROJECT
+from tests.help.programs.needed_programs import require
+
 CHART = PROJECT / "charts" / "tiphys"
 
 Object = dict[str, Any]

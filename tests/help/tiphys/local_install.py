@@ -6,10 +6,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer
 from click.testing import CliRunner, Result
-from overlay_help import copy_with_few_workflows
 
+from tests.help.local.apiserver import ApiServer
+from tests.help.tiphys.overlays import copy_with_few_workflows
 from tiphys.cli import cli
 from tiphys.clients.cluster import Address, Cluster
 from tiphys.clients.objects import Kube

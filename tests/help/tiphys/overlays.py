@@ -8,9 +8,10 @@ from typing import Any
 
 import yaml
 
+from tests.help import PROJECT
 from tiphys.install import kustomize
 
-MANIFESTS = Path(__file__).parents[2] / "manifests"
+MANIFESTS = PROJECT / "manifests"
 FEW_WORKFLOWS = ("backup", "nightly-backup", "start-for-clusters", "reap", "reap-once")
 
 Object = dict[str, Any]

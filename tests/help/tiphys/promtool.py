@@ -11,12 +11,13 @@ from typing import Any
 
 import pytest
 import yaml
-from needed_programs import require
 
+from tests.help import PROJECT
+from tests.help.programs.needed_programs import require
 from tiphys.monitoring.queries import LABELS
 from workflows.building.metrics import PREFIX
 
-RULES = Path(__file__).parents[2] / "manifests" / "examples" / "prometheus-rule.yaml"
+RULES = PROJECT / "manifests" / "examples" / "prometheus-rule.yaml"
 MINUTE, HOUR, DAY = 60, 3600, 86400
 STEP = 5 * MINUTE
 """Interval of the scrapes and of the rule evaluations."""

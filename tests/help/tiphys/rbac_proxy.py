@@ -14,8 +14,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer
-from roles_help import allows
+
+from tests.help.local.apiserver import ApiServer
+from tests.help.workflows.roles import allows
 
 Object = dict[str, Any]
 METHODS = {"get": "GET", "list": "GET", "create": "POST", "patch": "PATCH", "delete": "DELETE"}

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from click.testing import CliRunner
-from gateway_help import DRILL, in_kube
 
+from tests.help.local.gateway import DRILL, in_kube
 from tiphys.cli import cli
 from tiphys.local.api.client import Kube
 from tiphys.local.process.settings import Settings

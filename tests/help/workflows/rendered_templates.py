@@ -1,12 +1,13 @@
 """Runs the rendered templates in the engine simulation."""
 
 from functools import cache
-from pathlib import Path
 
 import yaml
-from engine_simulation import End, Play, World
 
-MANIFESTS = Path(__file__).parents[2] / "manifests/base"
+from tests.help import PROJECT
+from tests.help.local.engine_simulation import End, Play, World
+
+MANIFESTS = PROJECT / "manifests/base"
 RETRY = {"limit": 2, "retryPolicy": "Always"}
 
 

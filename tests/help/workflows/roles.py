@@ -9,7 +9,9 @@ from urllib.parse import parse_qs, urlsplit
 
 import yaml
 
-BASE = Path(__file__).parents[2] / "manifests" / "base"
+from tests.help import PROJECT
+
+BASE = PROJECT / "manifests" / "base"
 
 
 @functools.cache

@@ -8,7 +8,9 @@ from pathlib import Path
 
 import pytest
 
-BENCH = Path(__file__).parents[2] / "bench"
+from tests.help import PROJECT
+
+BENCH = PROJECT / "bench"
 
 
 @pytest.fixture(autouse=True)

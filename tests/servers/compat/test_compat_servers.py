@@ -6,11 +6,11 @@ from types import SimpleNamespace
 from urllib.error import HTTPError
 
 import pytest
-from apiserver_help import config_map, pod
 from kubernetes import config
-from mysql_group import GROUP, ROOT
 
 from steps.clients.mysql.connection import query
+from tests.help.local.apiserver import config_map, pod
+from tests.help.mysql.group import GROUP, ROOT
 from tiphys.local.api.client import Kube as AsyncKube
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")

@@ -13,10 +13,10 @@ from typing import Any
 
 import pytest
 
+from tests.help import PROJECT
 from workflows.building.pack import IMAGE
 
-TOP = Path(__file__).parents[2]
-DOCKERFILE = (TOP / "images" / "step" / "Dockerfile").read_text()
+DOCKERFILE = (PROJECT / "images" / "step" / "Dockerfile").read_text()
 
 WITHOUT = """
 import sys, pkgutil, importlib, pathlib
@@ -64,7 +64,7 @@ def test_no_step_imports_what_the_image_leaves_out(tmp_path: Path) -> None:
     (tmp_path / "config").write_text(json.dumps(unreachable))
     command = [sys.executable, "-c", WITHOUT, ",".join(removed())]
     done = subprocess.run(
-        command, cwd=TOP, env={"KUBECONFIG": str(tmp_path / "config")}, capture_output=True, text=True
+        command, cwd=PROJECT, env={"KUBECONFIG": str(tmp_path / "config")}, capture_output=True, text=True
     )
     assert done.returncode == 0, done.stderr
     assert int(done.stdout) > 80
@@ -73,13 +73,13 @@ def test_no_step_imports_what_the_image_leaves_out(tmp_path: Path) -> None:
 def test_image_keeps_the_aws_services_that_steps_use() -> None:
     kept = set(re.findall(r"! -name ([a-z0-9-]+)", DOCKERFILE))
     used: set[str] = set()
-    for file in (TOP / "steps").rglob("*.py"):
+    for file in (PROJECT / "steps").rglob("*.py"):
         used |= set(re.findall(r"""\.client\(\s*["']([a-z0-9-]+)["']""", file.read_text()))
     assert "s3" in used and used <= kept
 
 
 def test_image_label_and_templates_have_the_project_version() -> None:
-    version = tomllib.loads((TOP / "pyproject.toml").read_text())["project"]["version"]
+    version = tomllib.loads((PROJECT / "pyproject.toml").read_text())["project"]["version"]
     assert f'org.opencontainers.image.version="{version}"' in DOCKERFILE and f"-t {IMAGE} " in DOCKERFILE
     assert IMAGE.endswith(f":{version}")
 
@@ -99,7 +99,7 @@ Version: 1
 
 
 def test_sbom_lists_exactly_the_installed_packages() -> None:
-    script = TOP / "images" / "step" / "sbom.py"
+    script = PROJECT / "images" / "step" / "sbom.py"
     spec = importlib.util.spec_from_file_location("sbom", script)
     assert spec is not None and spec.loader is not None
     module: Any = importlib.util.module_from_spec(spec)
@@ -109,16 +109,16 @@ def test_sbom_lists_exactly_the_installed_packages() -> None:
     done = subprocess.run([sys.executable, str(script)], capture_output=True, text=True, check=True)
     listed = json.loads(done.stdout)
     found = {part["name"]: part for part in listed["components"]}
-    locked = dict(re.findall(r"^([a-z0-9-]+)==([^ ]+) ", (TOP / "images/step/requirements.lock").read_text(), re.M))
+    locked = dict(re.findall(r"^([a-z0-9-]+)==([^ ]+) ", (PROJECT / "images/step/requirements.lock").read_text(), re.M))
     assert locked and {name: found[name]["version"] for name in locked} == locked
 
 
 @pytest.mark.parametrize("image", ["step", "mysql-local"])
 def test_dockerignore_allows_every_copied_path(image: str) -> None:
-    allowed = [line[1:] for line in (TOP / ".dockerignore").read_text().splitlines() if line.startswith("!")]
+    allowed = [line[1:] for line in (PROJECT / ".dockerignore").read_text().splitlines() if line.startswith("!")]
     copied = [
         source
-        for line in (TOP / "images" / image / "Dockerfile").read_text().splitlines()
+        for line in (PROJECT / "images" / image / "Dockerfile").read_text().splitlines()
         if line.startswith("COPY ") and "--from" not in line
         for source in line.split()[1:-1]
     ]

@@ -5,16 +5,15 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-from pathlib import Path
 
-import platform_help
-from platform_help import HELD, free_network, free_port, is_ours, own_subnet
+from tests.help import PROJECT
+from tests.help.local.platform import HELD, free_network, free_port, is_ours, own_subnet
 
 
 def test_name_reserved_by_another_process_is_unavailable() -> None:
     name = f"network-of-{os.getpid()}"
-    script = f"from platform_help import is_ours\nprint(is_ours({name!r}), flush=True)\ninput()"
-    folder = str(Path(platform_help.__file__).parent)
+    script = f"from tests.help.local.platform import is_ours\nprint(is_ours({name!r}), flush=True)\ninput()"
+    folder = str(PROJECT)
     with subprocess.Popen(
         [sys.executable, "-c", script], cwd=folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
     ) as other:

@@ -3,12 +3,12 @@
 import shutil
 import subprocess
 import sys
-from pathlib import Path
 
-import needed_programs
 import pytest
 
-PROJECT = Path(__file__).parents[2]
+from tests.help import PROJECT
+from tests.help.programs import needed_programs
+
 NEEDS_S3 = "def test_it(versitygw): pass"
 PASSES = "def test_it(): pass"
 SKIPS = "import pytest\n@pytest.mark.parametrize('n', range({}))\ndef test_it(n): pytest.skip('no IPv6')"
@@ -50,7 +50,7 @@ class Project:
             "PATH": str(self.bin),
             "HOME": str(self.folder),
             "TMPDIR": str(self.folder),
-            "PYTHONPATH": str(PROJECT / "tests" / "help"),
+            "PYTHONPATH": str(self.folder),
         }
         output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
         done = subprocess.run(command, cwd=self.folder, env=environment, timeout=280, **output)

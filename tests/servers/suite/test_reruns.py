@@ -6,7 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-import rerun_help
+from tests.help import reruns as rerun_help
 
 TESTS = """
 import pytest

@@ -7,7 +7,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-CONFTEST = Path(__file__).parents[1] / "unit" / "conftest.py"
+from tests.help import PROJECT
+
+CONFTEST = PROJECT / "tests/unit" / "conftest.py"
 TESTS = """
 import asyncio, socket, subprocess
 from concurrent.futures import ThreadPoolExecutor

@@ -6,7 +6,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-TESTS_FOLDER = Path(__file__).parents[1]
+from tests.help import PROJECT
+
+TESTS_FOLDER = PROJECT / "tests"
 TESTS = """
 import subprocess
 
@@ -22,7 +24,7 @@ def test_rerun_is_counted_once_and_leftover_process_fails_the_run(tmp_path: Path
     shutil.copy(TESTS_FOLDER / "conftest.py", tmp_path)
     (tmp_path / "test_it.py").write_text(TESTS)
     command = [sys.executable, "-m", "pytest", "-n1", "--reruns=1", f"--basetemp={tmp_path / 'tmp'}"]
-    environment = {**os.environ, "TIPHYS_RERUNS": str(tmp_path / "reruns"), "PYTHONPATH": str(TESTS_FOLDER / "help")}
+    environment = {**os.environ, "TIPHYS_RERUNS": str(tmp_path / "reruns"), "PYTHONPATH": str(PROJECT)}
     done = subprocess.run(command, capture_output=True, text=True, timeout=240, cwd=tmp_path, env=environment)
     assert "2 passed" in done.stdout and "(sleep 300 )" in done.stdout, done.stdout + done.stderr
     assert done.returncode == 1

@@ -8,9 +8,6 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from book_help import make_book
-from roles_help import allows, documents, may, roles_of
-from scratch_help import NAMESPACE, claim, order, workflow
 
 from steps.backups.scratch import cluster as scratch_cluster
 from steps.backups.scratch.cluster import create_or_resume
@@ -19,8 +16,12 @@ from steps.cluster.client import RESOURCES, Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.runbook import declarations, runbook_modules
 from steps.runbooks.reap.step import reap
+from tests.help import PROJECT
+from tests.help.backups.scratch import NAMESPACE, claim, order, workflow
+from tests.help.drills.journal import make_book
+from tests.help.workflows.roles import allows, documents, may, roles_of
 
-STEPS = Path(__file__).parents[2] / "steps"
+STEPS = PROJECT / "steps"
 RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, SCHEDULES, DRAINS, GAME_DAYS, CONFIG, UPGRADES = (
     f"tiphys-{name}"
     for name in (

@@ -8,7 +8,9 @@ from typing import Any
 
 import pytest
 
-BENCH = Path(__file__).parents[2] / "bench"
+from tests.help import PROJECT
+
+BENCH = PROJECT / "bench"
 SUMMARY = """demo: 3 of 3 restarted (method pod)
   demo-2 restarted (secondary)              64.5 s,  0.554 s without a write
   primary demo-0 -> demo-1                   1.3 s,  1.060 s without a write

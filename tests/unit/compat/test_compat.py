@@ -1,7 +1,6 @@
 """Tests that calls written for release 777ac35 still have the same effect."""
 
 from dataclasses import replace
-from pathlib import Path
 from pkgutil import resolve_name as old
 from types import SimpleNamespace
 
@@ -10,9 +9,10 @@ import pytest
 from steps.backups.loading import objects
 from steps.compat import defaults
 from steps.core.errors import StepError
+from tests.help import PROJECT
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
-RELEASE = (Path(__file__).parents[1] / "data/api/0.1.0-777ac35.txt").read_text()
+RELEASE = (PROJECT / "tests/data/api/0.1.0-777ac35.txt").read_text()
 
 
 @pytest.mark.parametrize(

@@ -2,11 +2,12 @@
 
 import importlib
 import re
-from pathlib import Path
 
 import pytest
 
-PAGE = (Path(__file__).parents[2] / "docs/python-api.md").read_text()
+from tests.help import PROJECT
+
+PAGE = (PROJECT / "docs/python-api.md").read_text()
 
 
 @pytest.mark.parametrize("name", ["steps.api", "workflows.api"])

@@ -5,20 +5,19 @@ import dis
 import functools
 import inspect
 import sys
-from pathlib import Path
 from pkgutil import resolve_name
 
 import pytest
-from record_api import function_of
 
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.drills.faults.fault import Fault
 from steps.drills.faults.outage import QuorumLoss
 from steps.drills.faults.registry import DeletePod
 from steps.moved import MovedModules
+from tests.help import PROJECT
+from tests.help.record_api import function_of
 
-ROOT = Path(__file__).parents[2]
-RELEASES = ROOT / "tests/data/api"
+RELEASES = PROJECT / "tests/data/api"
 SELF = ("self", "cls", "_cls")
 quietly = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
@@ -28,11 +27,11 @@ class Entered(BaseException):
 
 
 def rows(file):
-    return [line.split() for line in (ROOT / file).read_text().splitlines() if not line.startswith("#")]
+    return [line.split() for line in (PROJECT / file).read_text().splitlines() if not line.startswith("#")]
 
 
 RENAMES = [
-    (old, new) for old, new in (row for table in ROOT.glob("*/moved.txt") for row in rows(table)) if "." not in new
+    (old, new) for old, new in (row for table in PROJECT.glob("*/moved.txt") for row in rows(table)) if "." not in new
 ]
 MEMBERS = [(*old.rsplit(".", 1), new) for old, new in RENAMES if "(" not in old]
 KEYWORDS = [(*old[:-1].split("("), new) for old, new in RENAMES if "(" in old]

@@ -5,7 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from released_manifests import PROJECT, RECORDS, ReleaseError, check_unchanged, record, verify
+
+from tests.help.released_manifests import PROJECT, RECORDS, ReleaseError, check_unchanged, record, verify
 
 MANIFEST = "manifests/base/backup.yaml"
 

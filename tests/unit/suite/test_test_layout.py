@@ -4,7 +4,9 @@ import ast
 from collections.abc import Iterator
 from pathlib import Path
 
-TESTS = Path(__file__).parents[1]
+from tests.help import PROJECT
+
+TESTS = PROJECT / "tests"
 
 
 def imported_modules(path: Path) -> Iterator[str]:

@@ -11,10 +11,10 @@ import click
 import pytest
 import yaml
 
+from tests.help import PROJECT
 from tiphys.cli import cli
 from tiphys.documentation import runbooks_page, settings_page
 
-PROJECT = Path(__file__).parents[2]
 FOLDERS = (
     "bench",
     "docs",

@@ -11,10 +11,9 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from tests.help import PROJECT
 from tiphys.commands.render import render
 from tiphys.rendering import Rendering, as_yaml, built, not_honoured
-
-PROJECT = Path(__file__).parents[2]
 
 
 @pytest.mark.parametrize(

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
-from roles_help import may
-
+from tests.help import PROJECT
+from tests.help.workflows.roles import may
 from tiphys import rights
 from tiphys.install import kustomize
 
-BASE = Path(__file__).parents[2] / "manifests" / "base"
+BASE = PROJECT / "manifests" / "base"
 
 
 def role(kind: str, name: str, **rule: Any) -> dict[str, Any]:

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import kubernetes.client
 import pytest
 import yaml
 
+from tests.help import PROJECT
 from workflows.building.pack import IMAGE
 
-EXAMPLES = Path(__file__).parents[2] / "examples"
+EXAMPLES = PROJECT / "examples"
 FOLDERS = ("webapp", "wordpress")
 
 

@@ -3,12 +3,12 @@
 Argo's executor reports a step's outputs with the pod's own account. Without the role, the outputs are lost.
 """
 
-from pathlib import Path
-
 import yaml
-from roles_help import documents
 
-BASE = Path(__file__).parents[2] / "manifests" / "base"
+from tests.help import PROJECT
+from tests.help.workflows.roles import documents
+
+BASE = PROJECT / "manifests" / "base"
 
 
 def test_exactly_the_accounts_of_step_pods_have_the_executor_role():

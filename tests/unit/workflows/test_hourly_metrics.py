@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import json
 import re
-from pathlib import Path
 
 import pytest
 import yaml
-from engine_simulation import End, Play, World
 
 from steps.cluster.health.finding import CRITICAL, Finding
 from steps.orchestration.inspection.outputs import cluster_metrics
+from tests.help import PROJECT
+from tests.help.local.engine_simulation import End, Play, World
 from tiphys.local.engine.supported import check
 from tiphys.runs.following import summary
 from tiphys.runs.nodes import outputs_of, rows
 
-WORKFLOWS = Path(__file__).parents[2] / "manifests" / "base" / "workflows"
+WORKFLOWS = PROJECT / "manifests" / "base" / "workflows"
 TEMPLATE = (WORKFLOWS / "check-all-clusters-once.yaml").read_text()
 TWO = cluster_metrics([], [(name, Finding("declaration", CRITICAL, "missing")) for name in ("orders", "shop")], {})
 

@@ -1,10 +1,10 @@
 """Tests of when the templates start the notify step."""
 
 import pytest
-from engine_simulation import End, Play, World
-from rendered_templates import RETRY, drill, manifests, play
 
 from steps.runbooks.reap.step import reap
+from tests.help.local.engine_simulation import End, Play, World
+from tests.help.workflows.rendered_templates import RETRY, drill, manifests, play
 from workflows import api
 
 

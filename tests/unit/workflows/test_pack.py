@@ -23,10 +23,11 @@ from steps.core.declare import (
     target_options,
 )
 from steps.drills.options import DrillParameters
+from tests.help import PROJECT
 from workflows.building.pack import IMAGE, call, container, runbook, workflow_parameters
 from workflows.building.sizes import ATTEMPT_BYTES, EXECUTOR_MIB, MOVING, RUN_KIB
 
-MANIFESTS = Path(__file__).parents[2] / "manifests"
+MANIFESTS = PROJECT / "manifests"
 
 
 @dataclass(frozen=True)

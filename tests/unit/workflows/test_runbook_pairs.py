@@ -4,25 +4,24 @@ from __future__ import annotations
 
 import json
 from datetime import timedelta
-from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any
 
 import pytest
 import yaml
-from engine_simulation import End, Play, World
 
 from eventsources.triggerable import APPLICATION, BRAKES, INTERNAL_LABEL, LOSSES, triggerable
 from steps.core.runbook import Declaration, Disruption, declarations, lock_owner, priority_of
 from steps.drills.faults.registry import FAULTS
+from tests.help import PROJECT
+from tests.help.local.engine_simulation import End, Play, World
 
-ROOT = Path(__file__).parents[2]
 MANIFESTS = {
     manifest["metadata"]["name"]: manifest
-    for file in sorted((ROOT / "manifests/base/workflows").glob("*.yaml"))
+    for file in sorted((PROJECT / "manifests/base/workflows").glob("*.yaml"))
     if (manifest := yaml.load(file.read_text(), yaml.CSafeLoader))["kind"] == "WorkflowTemplate"
 }
-SETTINGS = yaml.safe_load((ROOT / "manifests/base/settings.yaml").read_text())["data"]
+SETTINGS = yaml.safe_load((PROJECT / "manifests/base/settings.yaml").read_text())["data"]
 RULES = declarations()
 LISTED = [name for name, each in MANIFESTS.items() if INTERNAL_LABEL not in each["metadata"]["labels"]]
 DRY = [name for name, each in RULES.items() if each.dry_run]
@@ -201,7 +200,7 @@ def test_reap_has_time_for_the_slowest_rollback() -> None:
 
 
 def test_webhook_parameters_are_the_released_ones() -> None:
-    lines = (ROOT / "tests/data/released-webhook-parameters.txt").read_text().splitlines()
+    lines = (PROJECT / "tests/data/released-webhook-parameters.txt").read_text().splitlines()
     expected: dict[str, Any] = {name: parameters for name, *parameters in map(str.split, lines)}
     expected["restore"].append("dry-run")
     assert {each.name: [parameter.name for parameter in each.parameters] for each in triggerable()} == expected

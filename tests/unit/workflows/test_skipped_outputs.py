@@ -13,8 +13,9 @@ from typing import Any
 import pytest
 import yaml
 
-ROOT = Path(__file__).parents[2]
-FILES = sorted((ROOT / "manifests/base/workflows").glob("*.yaml"))
+from tests.help import PROJECT
+
+FILES = sorted((PROJECT / "manifests/base/workflows").glob("*.yaml"))
 OUTPUT = re.compile(r"""\b(?:steps|tasks)\??(?:\.([\w-]+)|\.?\[['"]([\w-]+)['"]\])\??\.(?:outputs|exitCode)\b""")
 GLOBAL_OUTPUT = re.compile(r"workflow\.outputs(?!\?\.parameters\?\.\['[\w-]+'\] \?\? )")
 

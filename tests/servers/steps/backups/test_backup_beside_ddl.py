@@ -7,12 +7,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
-from backup_server import unique_cluster
-from mysql_group import ROOT, THREE, mysql_group
-from physical_help import KEY, at_stage
-from platform_help import own_subnet
-from recovery_help import empty
-from waiting import eventually
 
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.server_schema import Selection
@@ -33,6 +27,12 @@ from steps.core.rate_limit import RateLimiter
 from steps.runbooks.backup.operator.job import protect_members
 from steps.runbooks.backup.step import back_up
 from steps.runbooks.verify_backup import source as verify_source
+from tests.help.backups.physical import KEY, at_stage
+from tests.help.backups.recovery import empty
+from tests.help.backups.server import unique_cluster
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.group import ROOT, THREE, mysql_group
+from tests.help.waiting import eventually
 
 PRIMARY, SOURCE, OTHER = THREE
 SHOP = (

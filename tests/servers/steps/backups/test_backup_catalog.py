@@ -7,13 +7,13 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
-from server_fixtures import cleared_bucket as cleared_bucket  # Imported as a pytest fixture.
 
 from steps.backups.catalog.json_head import head_of
 from steps.backups.catalog.listing import HEAD_BYTES, find_backup, finished_backups, read_catalog
 from steps.backups.catalog.manifest import File, Manifest
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import BadParameters, StepError
+from tests.help.server_fixtures import cleared_bucket as cleared_bucket  # Imported as a pytest fixture.
 
 
 def put(

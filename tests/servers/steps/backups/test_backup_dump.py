@@ -16,9 +16,6 @@ from typing import Any
 import mysql.connector
 import pytest
 import zstandard
-from backup_server import unique_cluster
-from mysql_group import MEMBER, ROOT, Server
-from sample_dump import SAMPLE_DUMP
 
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dump_format import ddl_writer, layout
@@ -29,6 +26,9 @@ from steps.clients.mysql.connection import query, quoted
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.topology import majority_topology, read_views
 from steps.runbooks.backup.step import back_up
+from tests.help.backups.sample_dump import SAMPLE_DUMP
+from tests.help.backups.server import unique_cluster
+from tests.help.mysql.group import MEMBER, ROOT, Server
 
 SUMS = {"customer": 2820272405, "orders": 3656933838, "log_unique": 2899731556, "code": 3554093661, "vacant": 0}
 

@@ -13,14 +13,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from backup_keys import new_key
-from backup_server import alone
-from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
-from installation_help import US, in_our_pod
-from mysql_group import ROOT, Server
-from s3_faults import ALWAYS, Fault, Proxy, bucket_of, retries
-from s3_faults import Server as S3Server
-from soak import soak_but
 
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.catalog.manifest import MANIFEST, Manifest
@@ -39,6 +31,14 @@ from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.runbooks.backup.decrypt import FolderTarget, PrefixTarget, decrypt_files
 from steps.runbooks.backup.step import back_up
 from steps.runbooks.verify_backup.objects import check_objects
+from tests.help.backups.keys import new_key
+from tests.help.backups.server import alone
+from tests.help.backups.server import standalone_server as standalone_server  # Imported as a pytest fixture.
+from tests.help.cluster.installation import US, in_our_pod
+from tests.help.mysql.group import ROOT, Server
+from tests.help.s3.faults import ALWAYS, Fault, Proxy, bucket_of, retries
+from tests.help.s3.faults import Server as S3Server
+from tests.help.soak import soak_but
 
 TABLES = ("shop.large", "shop.small")
 

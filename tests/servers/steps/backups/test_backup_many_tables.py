@@ -6,9 +6,6 @@ from collections import Counter
 from typing import Any
 
 import pytest
-from backup_server import STANDALONE, alone, unique_cluster
-from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
-from mysql_group import ROOT, Server
 
 from steps.backups.dump_format import server_schema
 from steps.backups.dump_format.layout import backup_prefix
@@ -20,6 +17,9 @@ from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.runbooks.backup.step import back_up
+from tests.help.backups.server import STANDALONE, alone, unique_cluster
+from tests.help.backups.server import standalone_server as standalone_server  # Imported as a pytest fixture.
+from tests.help.mysql.group import ROOT, Server
 
 FEW = 20
 

@@ -7,9 +7,6 @@ from typing import Any
 
 import mysql.connector
 import pytest
-from backup_server import STANDALONE, alone
-from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
-from mysql_group import ROOT, Server
 
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.server_schema import Selection
@@ -19,6 +16,9 @@ from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, quoted, session
 from steps.clients.s3.bucket import Bucket
 from steps.runbooks.backup.step import back_up
+from tests.help.backups.server import STANDALONE, alone
+from tests.help.backups.server import standalone_server as standalone_server  # Imported as a pytest fixture.
+from tests.help.mysql.group import ROOT, Server
 
 SCHEMAS = ("art `x`%s", "beta", "gamma")
 A = quoted(SCHEMAS[0])

@@ -1,6 +1,6 @@
 """Random tables with random rows are identical after a backup and a restore.
 
-``TIPHYS_EXAMPLES=2000 pytest tests/servers/test_backup_property.py`` runs more examples than CI does.
+``TIPHYS_EXAMPLES=2000 pytest tests/servers/steps/backups/test_backup_property.py`` runs more examples than CI does.
 """
 
 from __future__ import annotations
@@ -10,18 +10,6 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from backup_server import STANDALONE, alone
-from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
-from mysql_group import ROOT, Server
-from random_table_setup import (
-    ACCEPTED,
-    LAX,
-    REJECTED,
-    SCHEMAS,
-    create_tables,
-    random_tables,
-)
-from random_tables import INTEGERS, Table, numbered, quoted
 
 from steps.backups.catalog.manifest import Manifest
 from steps.backups.dump_format.layout import backup_prefix, escape
@@ -33,6 +21,18 @@ from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError
 from steps.runbooks.backup.step import back_up
+from tests.help.backups.server import STANDALONE, alone
+from tests.help.backups.server import standalone_server as standalone_server  # Imported as a pytest fixture.
+from tests.help.mysql.group import ROOT, Server
+from tests.help.mysql.random_table_setup import (
+    ACCEPTED,
+    LAX,
+    REJECTED,
+    SCHEMAS,
+    create_tables,
+    random_tables,
+)
+from tests.help.mysql.random_tables import INTEGERS, Table, numbered, quoted
 
 BATCH = 50
 KINDS = {

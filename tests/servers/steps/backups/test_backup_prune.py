@@ -10,10 +10,6 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
-from backup_server import clear_bucket
-from killing import Killed
-from s3_faults import Proxy, Server, bucket_of
-from waiting import eventually
 
 from steps.backups.catalog.leases import active_leases, read_lease
 from steps.backups.catalog.listing import find_backup, read_catalog
@@ -27,6 +23,10 @@ from steps.runbooks.prune_backups import step as prune
 from steps.runbooks.prune_backups.removal import PrunePlan, apply, finish_removals, remove
 from steps.runbooks.prune_backups.retention import RetentionRules
 from steps.runbooks.prune_backups.step import check_known, make_plan, read_rules
+from tests.help.backups.server import clear_bucket
+from tests.help.killing import Killed
+from tests.help.s3.faults import Proxy, Server, bucket_of
+from tests.help.waiting import eventually
 
 NOW = datetime.now(UTC)
 

@@ -12,11 +12,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 import pytest
-from backup_server import alone, unique_cluster
-from mysql_group import MEMBER, ROOT, Server
-from random_schema_setup import REGRESSIONS, SEED, TARGET_SETTINGS, clear
-from random_schemas import RandomSchema
-from server_state import as_restored, differences, read_state
 
 from steps.backups.comparison.definitions import compare_definitions
 from steps.backups.comparison.inventory import compare_accounts
@@ -30,6 +25,11 @@ from steps.clients.mysql.connection import NO_CLIENT_LIMITS, query, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.config import partial_revokes
 from steps.runbooks.backup.step import back_up
+from tests.help.backups.server import alone, unique_cluster
+from tests.help.mysql.group import MEMBER, ROOT, Server
+from tests.help.mysql.random_schema_setup import REGRESSIONS, SEED, TARGET_SETTINGS, clear
+from tests.help.mysql.random_schemas import RandomSchema
+from tests.help.mysql.server_state import as_restored, differences, read_state
 
 ROUNDS = int(os.environ.get("TIPHYS_ROUNDS", "5"))
 SCHEMAS_PER_ROUND = 6

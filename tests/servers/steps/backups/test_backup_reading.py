@@ -12,19 +12,12 @@ import sys
 import threading
 from collections.abc import Iterator
 from datetime import UTC, datetime
-from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-import backup_server
 import mysql.connector
 import pytest
 import zstandard
-from backup_server import STANDALONE, alone, unique_cluster
-from backup_server import standalone_connection as standalone_connection  # Imported as a pytest fixture.
-from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
-from mysql_group import ROOT, Server
-from waiting import eventually
 
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.catalog.manifest import MANIFEST, Manifest
@@ -42,6 +35,12 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster.restores.scope import read_existing_objects
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.runbooks.backup.step import back_up
+from tests.help import PROJECT
+from tests.help.backups.server import STANDALONE, alone, unique_cluster
+from tests.help.backups.server import standalone_connection as standalone_connection  # Imported as a pytest fixture.
+from tests.help.backups.server import standalone_server as standalone_server  # Imported as a pytest fixture.
+from tests.help.mysql.group import ROOT, Server
+from tests.help.waiting import eventually
 
 
 def backed_up(bucket: Bucket, *include: str, **options: Any) -> Manifest:
@@ -269,8 +268,8 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 import kubernetes.client, kubernetes.dynamic
-from backup_server import alone
-from mysql_group import ROOT
+from tests.help.backups.server import alone
+from tests.help.mysql.group import ROOT
 address, schema, rate, memory, parallel = sys.argv[1:6]
 made, _ = back_up(alone(address), ROOT, Bucket.from_environment(connections=40), "tiphys",
     Selection((schema,), exclude_users=("*",)), parallel=int(parallel), rate_limit=float(rate), memory=int(memory))
@@ -290,7 +289,7 @@ def start(bucket: Bucket, schema: str, *options: str) -> subprocess.Popen[bytes]
         "AWS_ACCESS_KEY_ID": "key",
         "AWS_SECRET_ACCESS_KEY": "secret-of-tests",
     }
-    code = CHILD.format(folder=str(Path(backup_server.__file__).parent))
+    code = CHILD.format(folder=str(PROJECT))
     values = [given.get("--rate", "0"), given.get("--memory", "256"), given.get("--parallel", "4")]
     return subprocess.Popen(
         [sys.executable, "-c", code, STANDALONE, schema, *values], env=environment, stdout=subprocess.PIPE

@@ -12,9 +12,6 @@ from typing import Any
 
 import pytest
 import yaml
-from engine_simulation import Play, World
-from roles_help import documents, may
-from s3_faults import Proxy, Server, bucket_of
 
 from steps.backups.catalog.listing import Backup, Catalog, Verification
 from steps.clients.kube.errors import Unreachable
@@ -32,6 +29,9 @@ from steps.orchestration.schedules.start import (
 )
 from steps.runbooks.start_for_clusters import step as schedule
 from steps.runbooks.start_for_clusters.step import age_problem, start_for_clusters
+from tests.help.local.engine_simulation import Play, World
+from tests.help.s3.faults import Proxy, Server, bucket_of
+from tests.help.workflows.roles import documents, may
 from tiphys import rendering
 from tiphys.rendering import not_honoured
 

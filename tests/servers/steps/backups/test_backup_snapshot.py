@@ -9,16 +9,16 @@ from itertools import count
 from typing import Any
 
 import pytest
-from backup_server import STANDALONE
-from backup_server import standalone_connection as standalone_connection  # Imported as a pytest fixture.
-from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
-from mysql_group import ROOT
-from waiting import FastClock, eventually
 
 from steps.backups.dumping import snapshot
 from steps.backups.dumping.snapshot import has_exact_log_status, take_snapshot
 from steps.clients.mysql.connection import query, session
 from steps.core.errors import Temporary
+from tests.help.backups.server import STANDALONE
+from tests.help.backups.server import standalone_connection as standalone_connection  # Imported as a pytest fixture.
+from tests.help.backups.server import standalone_server as standalone_server  # Imported as a pytest fixture.
+from tests.help.mysql.group import ROOT
+from tests.help.waiting import FastClock, eventually
 
 WRITERS = 3
 

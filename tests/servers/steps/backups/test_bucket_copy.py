@@ -6,10 +6,6 @@ from datetime import timedelta
 from types import SimpleNamespace
 
 import pytest
-from binlogs_cli_help import bucket as bucket  # Imported as a pytest fixture.
-from binlogs_cli_help import run
-from bucket_copy_help import advised_parameters, advised_plan, plan_restore
-from s3_pieces import GeneratedArchive
 
 from steps.backups.binlogs.archive.bundles import bundle_key, write_bundle
 from steps.backups.binlogs.archive.documents import DamagedArchive, iso
@@ -24,6 +20,10 @@ from steps.core.errors import StepError
 from steps.runbooks.prune_backups.binlogs import prune_binlogs
 from steps.runbooks.restore import find_backup as find_step
 from steps.runbooks.restore import request
+from tests.help.backups.bucket_copy import advised_parameters, advised_plan, plan_restore
+from tests.help.s3.pieces import GeneratedArchive
+from tests.help.tiphys.binlogs_cli import bucket as bucket  # Imported as a pytest fixture.
+from tests.help.tiphys.binlogs_cli import run
 
 NO_CLUSTERS = SimpleNamespace(namespace="tiphys", find_cluster=lambda _: None)
 

@@ -8,11 +8,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 
 import pytest
-from binlog_help import plain_session, sql
-from bucket_copy_help import advised_parameters, advised_plan, plan_restore
-from mysql_group import ROOT
-from recovery_help import empty
-from server_fixtures import new_bucket
 
 from steps.backups.binlogs.archive.documents import Piece, decode
 from steps.backups.binlogs.replay.channel import executed
@@ -26,6 +21,11 @@ from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import ObjectNotFound
 from steps.core.errors import StepError
+from tests.help.backups.binlogs import plain_session, sql
+from tests.help.backups.bucket_copy import advised_parameters, advised_plan, plan_restore
+from tests.help.backups.recovery import empty
+from tests.help.mysql.group import ROOT
+from tests.help.server_fixtures import new_bucket
 
 pytestmark = pytest.mark.soak
 

@@ -9,10 +9,6 @@ from datetime import timedelta
 from types import SimpleNamespace
 
 import pytest
-from installation_help import US, in_our_pod
-from s3_faults import bucket_of
-from s3_pieces import GeneratedArchive
-from shared_bucket_help import NOW, PREFIX, name_of, prefixed, put_backup
 
 from steps.backups.binlogs.replay.plan import RecoveryTarget
 from steps.backups.catalog.listing import find_backup, read_catalog
@@ -25,6 +21,10 @@ from steps.cluster.resource import Cluster
 from steps.core.errors import BadParameters, Refused
 from steps.runbooks.prune_backups.record import PruneRecord, record_key
 from steps.runbooks.prune_backups.step import ANNOTATION, prune_backups
+from tests.help.cluster.installation import US, in_our_pod
+from tests.help.s3.faults import bucket_of
+from tests.help.s3.pieces import GeneratedArchive
+from tests.help.s3.shared_bucket import NOW, PREFIX, name_of, prefixed, put_backup
 from tiphys.runs.backups import decisions
 
 NUMBERS = itertools.count()

@@ -13,10 +13,6 @@ from contextlib import closing
 from typing import Any
 
 import pytest
-from installation_help import US, in_our_pod
-from pods_help import Cluster, cluster
-from sample_dump import SAMPLE_DUMP
-from waiting import eventually
 
 from steps.backups.catalog.foreign_dumps import find_foreign, is_foreign, log_disabled_events
 from steps.backups.catalog.listing import find_backup
@@ -43,6 +39,10 @@ from steps.runbooks.backup.operator import manifest as operator_manifest
 from steps.runbooks.backup.operator.backup import OperatorBackupRequest, Timeouts
 from steps.runbooks.backup.operator.job import protect_members
 from steps.runbooks.backup.step import back_up as own_backup
+from tests.help.backups.sample_dump import SAMPLE_DUMP
+from tests.help.cluster.installation import US, in_our_pod
+from tests.help.local.pods import Cluster, cluster
+from tests.help.waiting import eventually
 from tiphys.local.platform.access import write_kubeconfig
 from tiphys.local.s3.credentials import load_or_make
 from tiphys.local.s3.state import wait_until_ready

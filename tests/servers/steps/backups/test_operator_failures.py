@@ -5,8 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from sample_dump import SAMPLE_DUMP
-from server_fixtures import cleared_bucket as cleared_bucket  # Imported as a pytest fixture.
 
 from steps.backups.catalog.listing import OPERATOR_REQUESTS, read_catalog
 from steps.backups.catalog.manifest import MANIFEST
@@ -16,6 +14,8 @@ from steps.clients.s3.settings import Settings
 from steps.cluster.operator import mysqlbackup
 from steps.core.errors import StepError
 from steps.runbooks.backup.operator.backup import OperatorBackupRequest, Timeouts, _create, back_up
+from tests.help.backups.sample_dump import SAMPLE_DUMP
+from tests.help.server_fixtures import cleared_bucket as cleared_bucket  # Imported as a pytest fixture.
 
 pytestmark = pytest.mark.usefixtures("fast_clock")
 

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 import zstandard
-from sample_dump import SAMPLE_DUMP
 
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.layout import DONE, INSTANCE, backup_prefix, parse_chunk_name
@@ -18,6 +17,7 @@ from steps.backups.dump_format.source import FolderSource, S3Source
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError
 from steps.runbooks.backup.operator.manifest import Origin, read_back, write_manifest
+from tests.help.backups.sample_dump import SAMPLE_DUMP
 
 ORIGIN = Origin("demo", "tiphys", "demo-1", "a uuid", {("shop", "yearly"): "ENABLED"}, ("shop",), ("logs",))
 NAME = "demo-20261121-163000"

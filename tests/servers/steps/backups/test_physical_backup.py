@@ -9,27 +9,6 @@ from types import SimpleNamespace
 
 import mysql.connector
 import pytest
-from installation_help import US, in_our_pod
-from mysql_group import ROOT
-from physical_help import (
-    COPY,
-    DONOR,
-    KEY,
-    SOURCE,
-    at_stage,
-    clone_from,
-    clone_server,
-    contents,
-    donor_is_free,
-    fill,
-    gtids,
-    leftovers,
-    opened,
-    s3_environment,
-    sql,
-    take,
-)
-from waiting import eventually
 
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.manifest import MANIFEST, NotADump
@@ -51,6 +30,27 @@ from steps.runbooks.prune_backups.retention import Decision
 from steps.runbooks.restore.find_backup import find_backup as find_step
 from steps.runbooks.restore.step import restore
 from steps.runbooks.verify_backup.objects import check_objects
+from tests.help.backups.physical import (
+    COPY,
+    DONOR,
+    KEY,
+    SOURCE,
+    at_stage,
+    clone_from,
+    clone_server,
+    contents,
+    donor_is_free,
+    fill,
+    gtids,
+    leftovers,
+    opened,
+    s3_environment,
+    sql,
+    take,
+)
+from tests.help.cluster.installation import US, in_our_pod
+from tests.help.mysql.group import ROOT
+from tests.help.waiting import eventually
 from tiphys.fleet.stored import Manifests, StoredCluster
 from tiphys.runs.backups import page
 

@@ -9,9 +9,15 @@ from contextlib import contextmanager
 from types import SimpleNamespace
 
 import pytest
-from keyring_help import with_keyring
-from mysql_group import ROOT
-from physical_help import (
+
+from steps.backups.loading.rows import Target
+from steps.backups.physical.seeding import recipient
+from steps.backups.physical.unpack import unpack
+from steps.backups.scratch import records as record
+from steps.clients.mysql.connection import session
+from steps.core.errors import Refused, StepError
+from steps.runbooks.verify_backup import physical
+from tests.help.backups.physical import (
     CLONING,
     COPY,
     DONOR,
@@ -25,15 +31,9 @@ from physical_help import (
     sql,
     take,
 )
-from waiting import eventually
-
-from steps.backups.loading.rows import Target
-from steps.backups.physical.seeding import recipient
-from steps.backups.physical.unpack import unpack
-from steps.backups.scratch import records as record
-from steps.clients.mysql.connection import session
-from steps.core.errors import Refused, StepError
-from steps.runbooks.verify_backup import physical
+from tests.help.mysql.group import ROOT
+from tests.help.mysql.keyring import with_keyring
+from tests.help.waiting import eventually
 from tiphys.local.mysql import packages
 
 pytestmark = pytest.mark.soak

@@ -12,11 +12,24 @@ from contextlib import contextmanager
 from dataclasses import replace
 from datetime import timedelta
 from itertools import count
-from pathlib import Path
 
 import pytest
-from mysql_group import ROOT
-from physical_help import (
+
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.physical import playback, recorder
+from steps.backups.physical.donor import serve
+from steps.backups.physical.protocol import Stage
+from steps.backups.physical.unpack import unpack
+from steps.clients.mysql.connection import query, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3 import retry
+from steps.core.errors import Temporary
+from steps.runbooks.backup.release import release
+from steps.runbooks.prune_backups.removal import apply
+from steps.runbooks.prune_backups.retention import RetentionRules
+from steps.runbooks.prune_backups.step import make_plan
+from tests.help import PROJECT
+from tests.help.backups.physical import (
     COPY,
     DONOR,
     KEY,
@@ -35,27 +48,15 @@ from physical_help import (
     sql,
     take,
 )
-from s3_faults import ALWAYS, Fault, bucket_of
-from waiting import eventually
-
-from steps.backups.catalog.listing import read_catalog
-from steps.backups.physical import playback, recorder
-from steps.backups.physical.donor import serve
-from steps.backups.physical.protocol import Stage
-from steps.backups.physical.unpack import unpack
-from steps.clients.mysql.connection import query, session
-from steps.clients.mysql.gtid import GtidSet
-from steps.clients.s3 import retry
-from steps.core.errors import Temporary
-from steps.runbooks.backup.release import release
-from steps.runbooks.prune_backups.removal import apply
-from steps.runbooks.prune_backups.retention import RetentionRules
-from steps.runbooks.prune_backups.step import make_plan
+from tests.help.mysql.group import ROOT
+from tests.help.s3.faults import ALWAYS, Fault, bucket_of
+from tests.help.waiting import eventually
 
 pytestmark = pytest.mark.soak
 STAGES = pytest.mark.parametrize("stage", [Stage.FILE_COPY, Stage.PAGE_COPY, Stage.REDO_COPY], ids=lambda s: s.name)
 KILLED_STEP = """
-import os, sys, pytest, physical_help
+import os, sys, pytest
+from tests.help.backups import physical as physical_help
 from steps.s3.bucket import Bucket
 physical_help.at_stage(pytest.MonkeyPatch(), int(sys.argv[1]), lambda: os.kill(os.getpid(), 9))
 physical_help.take(Bucket.from_environment(), sys.argv[2], "killed")
@@ -207,7 +208,7 @@ def prune_a_day_later(bucket, cluster):
 
 @STAGES
 def test_killed_step_leaves_nothing_after_the_exit_handler_and_pruning(original, bucket, stage):
-    environment = {**os.environ, **s3_environment(bucket), "PYTHONPATH": str(Path(__file__).parents[1] / "help")}
+    environment = {**os.environ, **s3_environment(bucket), "PYTHONPATH": str(PROJECT)}
     with load(write):
         command = [sys.executable, "-c", KILLED_STEP, str(stage.value), SOURCE]
         assert subprocess.run(command, env=environment, check=False).returncode == -9
@@ -286,7 +287,7 @@ def releases(tmp_path):
     folders = [tmp_path / commit for commit in ("777ac35", "533b8b3")]
     for folder in folders:
         command = ["git", "archive", folder.name, "steps"]
-        archive = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, check=False)
+        archive = subprocess.run(command, cwd=PROJECT, capture_output=True, check=False)
         if archive.returncode:
             pytest.skip(f"this checkout does not have the commit {folder.name}")
         folder.mkdir()

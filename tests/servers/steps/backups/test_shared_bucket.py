@@ -8,9 +8,6 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 from click.testing import CliRunner
-from s3_faults import bucket_of
-from s3_pieces import GeneratedArchive
-from shared_bucket_help import PREFIX, denial_warnings, deny, name_of, prefixed, prune, put_backup
 
 from steps.backups.binlogs.archive.documents import Piece
 from steps.backups.binlogs.archive.layout import Archive, archives_of
@@ -23,6 +20,9 @@ from steps.clients.s3.inventory import abort_upload, delete_objects, list_page, 
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.core.errors import StepError
 from steps.runbooks.restore.request import resolve
+from tests.help.s3.faults import bucket_of
+from tests.help.s3.pieces import GeneratedArchive
+from tests.help.s3.shared_bucket import PREFIX, denial_warnings, deny, name_of, prefixed, prune, put_backup
 from tiphys.cli import cli
 from tiphys.clients.cluster import Cluster, address
 from tiphys.clients.objects import Kube

@@ -3,16 +3,8 @@
 import json
 import re
 import subprocess
-from pathlib import Path
 
 import pytest
-from binlog_help import Archived, assert_holds_once, sql
-from mysql_group import GROUP, ROOT, as_new
-from needed_programs import require
-from platform_help import free_port
-from recovery_help import empty
-from shared_bucket_help import PREFIX, denial_warnings, prefixed, prune
-from waiting import eventually
 
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.members import read_logs
@@ -26,9 +18,17 @@ from steps.clients.s3.settings import Settings
 from steps.core.errors import BadParameters
 from steps.runbooks.archive_binlogs.history import history_of, open_history
 from steps.runbooks.verify_backup.objects import check_objects
+from tests.help import PROJECT
+from tests.help.backups.binlogs import Archived, assert_holds_once, sql
+from tests.help.backups.recovery import empty
+from tests.help.local.platform import free_port
+from tests.help.mysql.group import GROUP, ROOT, as_new
+from tests.help.programs.needed_programs import require
+from tests.help.s3.shared_bucket import PREFIX, denial_warnings, prefixed, prune
+from tests.help.waiting import eventually
 from tiphys.clients.s3 import open_bucket
 
-DOCS = Path(__file__).parents[2] / "docs" / "prune.md"
+DOCS = PROJECT / "docs" / "prune.md"
 TABLE = "CREATE TABLE app.t (id INT PRIMARY KEY)"
 
 

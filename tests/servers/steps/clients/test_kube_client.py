@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer
 
 from steps.clients.kube.errors import (
     Conflict,
@@ -23,6 +22,7 @@ from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.core.errors import BadParameters, Temporary
+from tests.help.local.apiserver import ApiServer
 
 
 @pytest.fixture

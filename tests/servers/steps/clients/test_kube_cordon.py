@@ -8,11 +8,11 @@ from itertools import count
 from typing import Any
 
 import pytest
-from killing import Killed
 
 from steps.clients.kube.cordon import ANNOTATION, Cordon, cordon, cordons_of_namespace, is_cordoned, read, release
 from steps.cluster.client import Kube
 from steps.core.errors import Refused
+from tests.help.killing import Killed
 
 NODE = "worker"
 MINE = Cordon("drill-1", "tiphys", "2026-11-21T12:00:00+00:00")

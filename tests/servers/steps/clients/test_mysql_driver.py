@@ -2,9 +2,8 @@
 
 import socket
 
-from mysql_group import ROOT
-
 from steps.clients.mysql.connection import SERVER_PORT, WORKFLOW_ATTRIBUTE, query, session
+from tests.help.mysql.group import ROOT
 
 
 def test_login_works_with_the_longest_names_of_a_pod_and_a_workflow(server, monkeypatch):

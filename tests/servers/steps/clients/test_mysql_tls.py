@@ -9,14 +9,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from apiserver_help import object_of
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
-from mysql_group import ROOT, Server
-from platform_help import own_subnet
-from router_help import router
-from tls_help import SERVICE, Present, cipher, credentials_for, issued
-from tls_help import present as present  # Imported as a pytest fixture.
 
 from steps.clients.mysql.connection import SERVER_PORT, query, require_verified_router, session
 from steps.clients.mysql.tls import VARIABLE, Trust, host_names, is_required
@@ -27,6 +21,12 @@ from steps.cluster.spec import scratch_tls
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.cluster.topology import read_topology
 from steps.core.errors import BadParameters, Refused
+from tests.help.local.apiserver import object_of
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.group import ROOT, Server
+from tests.help.mysql.router import router
+from tests.help.mysql.tls import SERVICE, Present, cipher, credentials_for, issued
+from tests.help.mysql.tls import present as present  # Imported as a pytest fixture.
 
 
 def self_signed() -> dict[str, str]:

@@ -9,12 +9,12 @@ from contextlib import suppress
 from types import SimpleNamespace
 
 import pytest
-from s3_unconditional import client_error, unconditional
 
 from steps.clients.s3 import conditional
 from steps.clients.s3.bucket import Bucket, ObjectExists, ObjectNotFound
 from steps.clients.s3.retry import translate_errors
 from steps.core.errors import StepError
+from tests.help.s3.unconditional import client_error, unconditional
 
 KEY = "pieces/0000000/001.json"
 ANSWERS = {"ignored": None, "501": (501, "NotImplemented"), "400": (400, "InvalidArgument")}

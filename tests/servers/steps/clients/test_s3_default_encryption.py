@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import pytest
-from s3_faults import Fault, bucket_of
 
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.default_encryption import require_default_encryption
 from steps.core.errors import BadParameters
 from steps.runbooks.backup.operator.backup import back_up_by_operator
+from tests.help.s3.faults import Fault, bucket_of
 
 KMS = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "ours"}
 AES = {"ServerSideEncryption": "AES256"}

@@ -10,13 +10,10 @@ import re
 import socket
 from collections.abc import Callable, Iterator
 from itertools import product
-from pathlib import Path
 from typing import Any
 
 import pytest
-from backup_server import clear_bucket
 from botocore.exceptions import ClientError
-from s3_faults import ALWAYS, Fault, Proxy, Server, bucket_of, retries
 
 from steps.clients.s3 import retry
 from steps.clients.s3.bucket import Bucket, ObjectExists, ObjectNotFound, Upload
@@ -24,6 +21,9 @@ from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.retry import translate_errors
 from steps.clients.s3.upload import SEND_BYTES, check_crc32
 from steps.core.errors import StepError, Temporary
+from tests.help import PROJECT
+from tests.help.backups.server import clear_bucket
+from tests.help.s3.faults import ALWAYS, Fault, Proxy, Server, bucket_of, retries
 
 PART = 5 * 1024 * 1024
 CONTENT = os.urandom(400_000)
@@ -330,7 +330,7 @@ def test_temporary_error_has_exit_code_75() -> None:
 
 def policy(principal: str) -> dict[str, Any]:
     """Return the policy that docs/s3.md shows."""
-    page = (Path(__file__).parents[2] / "docs" / "s3.md").read_text()
+    page = (PROJECT / "docs" / "s3.md").read_text()
     (text,) = re.findall(r"```json\n(.*?)```", page, re.DOTALL)
     document: dict[str, Any] = json.loads(text.replace("PRINCIPAL", principal).replace("BUCKET", "tiphys"))
     return document

@@ -16,12 +16,12 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
-from http_help import Quiet, serving
-from platform_help import own_subnet
-from s3_faults import ALWAYS, Fault, Proxy, Server, bucket_of
 
 from steps.clients.s3.bucket import Upload
 from steps.core.errors import StepError
+from tests.help.http_server import Quiet, serving
+from tests.help.local.platform import own_subnet
+from tests.help.s3.faults import ALWAYS, Fault, Proxy, Server, bucket_of
 
 PLAIN = {"S3_BUCKET": "tiphys", "AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "hidden-secret"}
 HOST = f"{own_subnet(86)}.3"

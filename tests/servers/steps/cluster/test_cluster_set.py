@@ -3,10 +3,6 @@
 import signal
 
 import pytest
-from apiserver_help import object_of
-from binlog_help import sql
-from book_help import make_book
-from mysql_group import GROUP, ROOT, as_new, register
 
 from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
@@ -28,6 +24,10 @@ from steps.runbooks.load_sample_data.step import load_sample_data
 from steps.runbooks.rolling_restart.step import refusals as restart_refusals
 from steps.runbooks.set_config.step import set_config
 from steps.runbooks.set_topology.step import set_topology
+from tests.help.backups.binlogs import sql
+from tests.help.drills.journal import make_book
+from tests.help.local.apiserver import object_of
+from tests.help.mysql.group import GROUP, ROOT, as_new, register
 
 ACTION = "'mysql_disable_super_read_only_if_primary', 'AFTER_PRIMARY_ELECTION'"
 REPLICA = "demo is a read-only replica cluster of a ClusterSet whose primary cluster is east"

@@ -6,8 +6,6 @@ from datetime import UTC, datetime
 from types import SimpleNamespace
 
 import pytest
-from drill_facts import topology
-from fleet_help import add_cluster, add_namespace, declare
 
 from steps.clients.kube.errors import error_for_status
 from steps.cluster.client import Kube
@@ -26,6 +24,8 @@ from steps.runbooks.game_day.preflight import game_day_preflight
 from steps.runbooks.prune_backups.step import prune_backups
 from steps.runbooks.schedule_binlogs.step import reconcile
 from steps.runbooks.start_for_clusters.step import start_for_clusters
+from tests.help.drills.facts import topology
+from tests.help.tiphys.fleet import add_cluster, add_namespace, declare
 
 
 @pytest.fixture

@@ -4,10 +4,6 @@ from dataclasses import replace
 
 import mysql.connector
 import pytest
-from apiserver_help import object_of
-from backup_server import alone
-from binlog_help import sql
-from mysql_group import REPLICATION, ROOT
 
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.comparison.inventory import compare_accounts
@@ -27,6 +23,10 @@ from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.verify_backup.compare import CompareOptions
 from steps.runbooks.verify_backup.content import compare_names
 from steps.runbooks.verify_backup.replay import check_archive
+from tests.help.backups.binlogs import sql
+from tests.help.backups.server import alone
+from tests.help.local.apiserver import object_of
+from tests.help.mysql.group import REPLICATION, ROOT
 
 SOURCE = ("mysqladmin-SjnfUeNLKR", "mysqlrouter-jYgOdCxzqn")
 OWN = ("mysqladmin-0wnAdmin00", "mysqlrouter-0wnRouter0")

@@ -7,9 +7,6 @@ from typing import Any
 from unittest.mock import ANY, Mock
 
 import pytest
-from apiserver_help import pod
-from drill_facts import facts
-from reap_help import kube as kube  # Imported as a pytest fixture.
 
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
@@ -22,6 +19,9 @@ from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import FAULTS
 from steps.drills.options import DrillParameters
 from steps.drills.run import Drill
+from tests.help.drills.facts import facts
+from tests.help.local.apiserver import pod
+from tests.help.runbooks.reap import kube as kube  # Imported as a pytest fixture.
 
 
 @pytest.fixture(autouse=True)

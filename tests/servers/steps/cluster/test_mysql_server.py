@@ -7,7 +7,6 @@ from typing import Any
 
 import mysql.connector
 import pytest
-from mysql_group import MEMBER, ROOT, Server
 
 from steps.clients.mysql.connection import Credentials, query, session
 from steps.cluster.health import read_facts
@@ -22,6 +21,7 @@ from steps.orchestration.inspection.judge import judge_facts
 from steps.runbooks.load_sample_data.data import BLOCK_ROWS, TABLES, plan_blocks
 from steps.runbooks.load_sample_data.load import DataSet, create_schema, inspect_schema, load
 from steps.runbooks.load_sample_data.step import LoadSampleDataOutputs, fill
+from tests.help.mysql.group import MEMBER, ROOT, Server
 
 ADDRESS = MEMBER
 UNUSED_ADDRESS = "127.87.254.254"

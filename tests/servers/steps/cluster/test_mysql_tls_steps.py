@@ -8,11 +8,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from book_help import make_book
-from mysql_group import Server
-from scratch_help import order
-from tls_help import Present, cipher, credentials_for, issued
-from tls_help import present as present  # Imported as a pytest fixture.
 
 from steps.backups.scratch.cluster import create_or_resume
 from steps.clients.mysql.connection import SERVER_PORT, session
@@ -26,6 +21,11 @@ from steps.runbooks.archive_binlogs.account import create_account
 from steps.runbooks.check_all_clusters.step import check_all_clusters
 from steps.runbooks.deploy_cluster.step import create_or_update
 from steps.runbooks.incident_report.step import incident_report
+from tests.help.backups.scratch import order
+from tests.help.drills.journal import make_book
+from tests.help.mysql.group import Server
+from tests.help.mysql.tls import Present, cipher, credentials_for, issued
+from tests.help.mysql.tls import present as present  # Imported as a pytest fixture.
 from workflows.building.pack import container
 
 pytestmark = pytest.mark.usefixtures("present")

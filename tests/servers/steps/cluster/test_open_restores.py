@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from mysql_group import ROOT, Server
-
 from steps.backups.loading import state as restore_state
 from steps.backups.recovery import run as recovery
 from steps.backups.status.binlog_checks import judge_recovery
@@ -13,6 +11,7 @@ from steps.cluster.health.read_facts import open_restores
 from steps.cluster.health.read_servers import read_server
 from steps.cluster.restores.recovery import CHANNEL, RecoveryState
 from steps.cluster.restores.state import LOCK
+from tests.help.mysql.group import ROOT, Server
 
 
 def test_unfinished_restore_is_found_with_its_running_state(server: Server) -> None:

@@ -6,7 +6,6 @@ import json
 from typing import Any
 
 import pytest
-from book_help import make_book
 
 from steps.backups.scratch.cluster import create_or_resume, scratch_name
 from steps.backups.scratch.records import VerificationRequest
@@ -16,6 +15,7 @@ from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.spec.source import SourceSpec
 from steps.runbooks.deploy_cluster.step import create_or_update
 from steps.runbooks.restore import create_copy
+from tests.help.drills.journal import make_book
 from tiphys.doctor import check_step_image
 from tiphys.install import pack
 from tiphys.local.innodbcluster.spec import merged

@@ -4,12 +4,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
-from binlog_help import sql
-from divergence_help import catch_up, commit_empty, executed, insert, next_gtid, on_secondary, purge, stopped
-from divergence_help import shop as shop  # Imported as a pytest fixture.
-from group_cluster import make_cluster
-from mysql_group import GROUP, ROOT
-from waiting import eventually
 
 from steps.backups.catalog.listing import read_catalog
 from steps.clients.mysql.binlog import recent_commits
@@ -28,6 +22,21 @@ from steps.orchestration.inspection.examine import examine
 from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.backup.step import backup
 from steps.runbooks.reap.step import reap
+from tests.help.backups.binlogs import sql
+from tests.help.cluster.group_cluster import make_cluster
+from tests.help.mysql.divergence import (
+    catch_up,
+    commit_empty,
+    executed,
+    insert,
+    next_gtid,
+    on_secondary,
+    purge,
+    stopped,
+)
+from tests.help.mysql.divergence import shop as shop  # Imported as a pytest fixture.
+from tests.help.mysql.group import GROUP, ROOT
+from tests.help.waiting import eventually
 
 pytestmark = pytest.mark.timeout(900)
 PODS = ["demo-0", "demo-1", "demo-2"]

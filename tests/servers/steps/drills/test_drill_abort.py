@@ -13,10 +13,6 @@ from pathlib import Path
 from typing import cast
 
 import pytest
-from mysql_group import ROOT, Server, mysql_group
-from platform_help import own_subnet
-from router_help import router
-from waiting import eventually
 
 from steps.clients.kube.api import ExecResult, Object
 from steps.clients.kube.errors import Unreachable
@@ -36,6 +32,10 @@ from steps.drills.measurement import Measurement
 from steps.drills.options import DrillParameters
 from steps.drills.report.result import evaluate
 from steps.drills.run import Drill
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.group import ROOT, Server, mysql_group
+from tests.help.mysql.router import router
+from tests.help.waiting import eventually
 
 # The driver does not close the socket of a lost connection, which causes a warning during garbage collection.
 pytestmark = pytest.mark.filterwarnings("ignore:unclosed <(ssl.SSLSocket|socket.socket):ResourceWarning")

@@ -8,15 +8,9 @@ import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 import pytest
-from book_help import make_book
-from drill_facts import facts, topology
-from drill_story import measurement
-from soak import soak_but
-from waiting import eventually
 
 from steps.clients.kube import cordon
 from steps.clients.mysql.connection import Credentials
@@ -29,6 +23,12 @@ from steps.drills.faults.evidence import Target
 from steps.drills.faults.fault import FaultContext
 from steps.drills.guards import refusals
 from steps.runbooks.reap.step import reap
+from tests.help import PROJECT
+from tests.help.drills.facts import facts, topology
+from tests.help.drills.journal import make_book
+from tests.help.drills.story import measurement
+from tests.help.soak import soak_but
+from tests.help.waiting import eventually
 
 OPTIONS = DrainOptions("run-1")
 
@@ -313,7 +313,7 @@ def test_reap_cleans_up_after_a_kill_at_any_write(kube: Kube, write: int, when: 
     cluster = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "metadata": {"name": "demo"}}
     kube.create("innodbclusters", {**cluster, "spec": {"secretName": "none", "instances": 3}})
     command = [sys.executable, "-c", KILLED, str(write), when]
-    done = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True)
+    done = subprocess.run(command, cwd=PROJECT, capture_output=True)
     assert done.returncode == -signal.SIGKILL, done.stderr
     left = cordon.is_cordoned(kube.get("nodes", "node-1"))
     assert left == ((write, when) in ((3, "after"), (4, "before")))

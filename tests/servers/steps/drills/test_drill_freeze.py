@@ -6,9 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, cast
 
-import drill_story as story
 import pytest
-from waiting import eventually
 
 from steps.clients.kube.api import ExecResult, Object
 from steps.clients.mysql.connection import Credentials
@@ -18,6 +16,8 @@ from steps.drills.faults.evidence import Evidence, ServerProcess
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.freeze import _IDENTIFY, Freeze, _run
 from steps.drills.target import rollback_state
+from tests.help.drills import story
+from tests.help.waiting import eventually
 
 FREEZE = Freeze()
 

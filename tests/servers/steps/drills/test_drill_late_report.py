@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-from drill_story import measurement, verified
 
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
@@ -15,6 +14,7 @@ from steps.drills import measurement as measurements
 from steps.drills.measurement import Measurement, save_outputs
 from steps.drills.report.step import drill_report, late_report
 from steps.drills.workload import verification
+from tests.help.drills.story import measurement, verified
 from workflows.failover_drill import build
 
 FOLDER = "runs/w/uid"

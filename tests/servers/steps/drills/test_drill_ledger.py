@@ -10,8 +10,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from mysql_group import MEMBER, ROOT, Server
-from waiting import eventually
 
 from steps.clients.mysql.connection import close
 from steps.cluster import ledger as ledger_table
@@ -26,6 +24,8 @@ from steps.drills.workload.write_clients import (
     Endpoint,
     WorkloadClients,
 )
+from tests.help.mysql.group import MEMBER, ROOT, Server
+from tests.help.waiting import eventually
 
 
 @pytest.fixture(autouse=True)

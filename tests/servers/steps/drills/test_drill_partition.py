@@ -8,10 +8,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
-import drill_story as story
 import pytest
-from book_help import make_book
-from platform_help import own_subnet
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
@@ -25,6 +22,9 @@ from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.partition import DRILL_LABEL, NOT_ENFORCED, POD_LABEL, Partition, policy_name
 from steps.drills.target import require_preconditions, rollback_state
 from steps.runbooks.reap.step import reap
+from tests.help.drills import story
+from tests.help.drills.journal import make_book
+from tests.help.local.platform import own_subnet
 from tiphys.local.kubelet import policies, tcp_md5
 
 NAMESPACE = "tiphys"

@@ -5,8 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from book_help import make_book
-from server_fixtures import own_kube as own_kube  # Imported as a pytest fixture.
 
 from steps.clients.kube import cordon
 from steps.cluster.client import Kube
@@ -14,6 +12,8 @@ from steps.cluster.locks import cluster_lock, journal
 from steps.core.errors import BadParameters, StepError
 from steps.orchestration.rollback import step as undo
 from steps.runbooks.reap.step import reap
+from tests.help.drills.journal import make_book
+from tests.help.server_fixtures import own_kube as own_kube  # Imported as a pytest fixture.
 
 
 def make_cluster(kube: Kube, name: str) -> None:

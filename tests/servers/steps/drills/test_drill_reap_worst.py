@@ -8,9 +8,6 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer
-from reap_help import FAULT, drilled, noted, run
-from reap_help import kube as kube  # Imported as a pytest fixture.
 
 from steps.clients.kube import cordon
 from steps.cluster.client import Kube
@@ -20,6 +17,9 @@ from steps.core.polling import Clock, use_clock
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.registry import FAULTS
 from steps.orchestration.rollback import step as undo
+from tests.help.local.apiserver import ApiServer
+from tests.help.runbooks.reap import FAULT, drilled, noted, run
+from tests.help.runbooks.reap import kube as kube  # Imported as a pytest fixture.
 
 
 class CallbackFault(Fault):

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, cast
 
-import drill_story as story
 import pytest
 
 from steps.clients.kube.api import ExecResult, Object
@@ -19,6 +18,7 @@ from steps.drills.faults.router_kill import RouterKill
 from steps.drills.faults.samples import PodSample
 from steps.drills.measurement import from_json, to_json
 from steps.drills.report.timeline import timeline
+from tests.help.drills import story
 
 FAULT = RouterKill()
 ROUTER = PodSample(0.0, "demo-router-b", "uid-r", True, 0, "r1", False, "10.0.0.9", "node-1")

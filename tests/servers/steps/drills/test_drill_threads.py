@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from typing import Any, cast
 
 import pytest
-from waiting import eventually
 
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Credentials
@@ -19,6 +18,7 @@ from steps.drills.abort_limits import KillSwitch
 from steps.drills.faults.samples import MemberSample
 from steps.drills.sampler import GroupSampler, MemberSampler, PodSampler
 from steps.drills.workload.clock import Clock
+from tests.help.waiting import eventually
 
 ROOT = Credentials("root", "x")
 

@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import Any, cast
 
 import pytest
-from waiting import eventually
 
 from steps.core.errors import Refused
 from steps.drills.workload.app_endpoint import AppEndpoint
 from steps.drills.workload.clock import Clock
 from steps.drills.workload.http_clients import ANSWER_SECONDS, HttpClients, Request, require_answers
+from tests.help.waiting import eventually
 
 GOOD = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 

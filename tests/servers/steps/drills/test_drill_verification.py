@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from typing import Any, cast
 
 import pytest
-from mysql_group import MEMBER, ROOT, Server
 
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import close, query
@@ -15,6 +14,7 @@ from steps.cluster.client import Kube
 from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.verification import verify
 from steps.drills.workload.write_clients import ClientHistory, ClientRecord
+from tests.help.mysql.group import MEMBER, ROOT, Server
 
 
 class Record(ClientHistory):

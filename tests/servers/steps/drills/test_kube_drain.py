@@ -7,13 +7,13 @@ from contextlib import suppress
 from typing import Any
 
 import pytest
-from pods_help import Cluster, cluster, pod
-from waiting import FastClock, eventually
 
 from steps.clients.kube.errors import NotFound
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.drills.faults.drain.eviction import Action, Eviction, Policy, decide, describe_remaining, drain, pods_on
+from tests.help.local.pods import Cluster, cluster, pod
+from tests.help.waiting import FastClock, eventually
 from tiphys.local.platform.access import write_kubeconfig
 
 POLICY = Policy("drill-1", "tiphys", "demo")

@@ -7,8 +7,6 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from alerts_help import alert, payload, run_for_payload, stamp
-from book_help import make_book
 
 from sensors import tiphys_triggerable
 from steps.clients.kube.workflows import INSTANCE_LABEL
@@ -23,6 +21,8 @@ from steps.orchestration.incidents.start import INCIDENTS, Incident
 from steps.orchestration.manifest import arguments_of
 from steps.runbooks.dispatch_alerts.step import dispatch_alerts
 from steps.runbooks.dispatch_failure.step import dispatch_failure
+from tests.help.drills.journal import make_book
+from tests.help.orchestration.alerts import alert, payload, run_for_payload, stamp
 from tiphys.clients.cluster import Address, Cluster
 from tiphys.clients.objects import Kube as ToolKube
 from tiphys.doctor import check_alerts

@@ -16,15 +16,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from apiserver_help import object_of
-from book_help import make_book
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
-from mysql_group import ROOT, Server, mysql_group
-from platform_help import own_subnet
-from waiting import eventually
 
 from steps.backups.status.backups import read_backups
 from steps.clients.kube import cordon
@@ -35,6 +30,11 @@ from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, health
 from steps.cluster.locks import cluster_lock, multi_primary
 from steps.orchestration.inspection import judge
 from steps.orchestration.inspection.examine import inspect_cluster
+from tests.help.drills.journal import make_book
+from tests.help.local.apiserver import object_of
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.group import ROOT, Server, mysql_group
+from tests.help.waiting import eventually
 
 NET = own_subnet(89)
 ADDRESSES = {f"demo-{number}": f"{NET}.{41 + number}" for number in range(3)}

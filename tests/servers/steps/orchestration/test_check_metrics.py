@@ -6,7 +6,6 @@ from datetime import timedelta
 from xml.etree import ElementTree
 
 import pytest
-from fleet_help import add_cluster, add_namespace, declare
 
 from steps.backups.status.max_age import read_backup_limit
 from steps.clients.kube.errors import error_for_status
@@ -15,6 +14,7 @@ from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import FoundCritical, StepError
 from steps.runbooks.check_all_clusters.step import check_all_clusters
 from steps.runbooks.check_cluster import step
+from tests.help.tiphys.fleet import add_cluster, add_namespace, declare
 
 
 @pytest.fixture

@@ -4,8 +4,6 @@ import threading
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from notify_help import receiving, secret, workflow
-from waiting import eventually
 
 from steps.core.errors import StepError
 from steps.orchestration.notify import delivery, state, sweep
@@ -13,6 +11,8 @@ from steps.orchestration.notify.step import STATUS_VARIABLE, notify
 from steps.runbooks.notify_test.step import notify_test
 from steps.runbooks.reap import step as reaping
 from steps.runbooks.reap.step import reap
+from tests.help.orchestration.notify import receiving, secret, workflow
+from tests.help.waiting import eventually
 
 FAILED = "backup on demo failed"
 

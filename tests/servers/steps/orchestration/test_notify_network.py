@@ -11,8 +11,6 @@ import threading
 from contextlib import contextmanager
 
 import pytest
-from http_help import Quiet
-from notify_help import receiving, secret
 
 from steps.core.errors import StepError
 from steps.orchestration.notify import state
@@ -22,6 +20,8 @@ from steps.orchestration.notify.senders import NotSent, sender_for
 from steps.orchestration.notify.settings import Network
 from steps.runbooks.notify_test.step import notify_test
 from steps.runbooks.reap.step import reap
+from tests.help.http_server import Quiet
+from tests.help.orchestration.notify import receiving, secret
 
 MESSAGE = Message("key", "failure", "Title", "CERTIFICATE_VERIFY_FAILED error=404", "2026-11-21T12:00:00Z", "db")
 

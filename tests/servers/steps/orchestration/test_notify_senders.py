@@ -12,10 +12,10 @@ from dataclasses import replace
 import pytest
 import requests
 from markdown_it import MarkdownIt
-from notify_help import receiving
 
 from steps.orchestration.notify.message import Message
 from steps.orchestration.notify.senders import NotSent, sender_for
+from tests.help.orchestration.notify import receiving
 
 TEXT = "<!channel> <@U123> <at>boss</at> *bold* _x_ [here](http://example.com) <b>html</b> & @everyone"
 MESSAGE = Message("failed/demo/backup", "failure", "Tiphys: backup failed", "It failed.", "2026-11-21T12:00:00Z", "db")

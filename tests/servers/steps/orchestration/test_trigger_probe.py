@@ -1,14 +1,13 @@
 """Tests of the hourly check's test event, through the local gateway."""
 
-from apiserver_help import pod
-from gateway_help import DRILL, create, running_gateway, secret, with_webhook_port
-from waiting import eventually
-
 from eventsources import watch
 from eventsources.runbooks import event_source
 from sensors import alerts, calendar, runbooks
 from steps.orchestration.inspection import triggers
 from steps.orchestration.inspection.outputs import cluster_metrics
+from tests.help.local.apiserver import pod
+from tests.help.local.gateway import DRILL, create, running_gateway, secret, with_webhook_port
+from tests.help.waiting import eventually
 
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": triggers.CONFIG_MAP}}
 

@@ -7,13 +7,13 @@ import shlex
 
 import pytest
 from click.testing import CliRunner
-from dead_letter_help import letter, run
-from server_fixtures import own_kube as own_kube  # Imported as a pytest fixture.
 
 from steps.cluster.client import Kube
 from steps.runbooks.reap import step as reaping
 from steps.runbooks.reap.dead_letters import LABEL, matches_run, read
 from steps.runbooks.reap.step import reap
+from tests.help.orchestration.dead_letters import letter, run
+from tests.help.server_fixtures import own_kube as own_kube  # Imported as a pytest fixture.
 from tiphys.cli import cli
 from tiphys.runs.undelivered import lines
 

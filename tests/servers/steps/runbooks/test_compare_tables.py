@@ -7,11 +7,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 
 import pytest
-from comparison_help import writing
-from group_cluster import kube, place, run
-from killing import Killed
-from mysql_group import ROOT
-from waiting import eventually
 
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
@@ -20,6 +15,11 @@ from steps.cluster.topology import read_topology
 from steps.core.errors import BadParameters, FoundCritical, FoundWarning
 from steps.runbooks.compare_members import compare, step, tables, views
 from steps.runbooks.compare_members.applier_hold import applier_hold
+from tests.help.cluster.group_cluster import kube, place, run
+from tests.help.killing import Killed
+from tests.help.mysql.group import ROOT
+from tests.help.runbooks.comparison import writing
+from tests.help.waiting import eventually
 
 __all__ = ["kube", "place"]
 

@@ -10,8 +10,6 @@ from typing import Any, cast
 
 import mysql.connector
 import pytest
-from mysql_group import ROOT, SCHEMA, Server, mysql_group
-from platform_help import own_subnet
 
 from steps.clients.kube.api import ExecResult
 from steps.clients.mysql.connection import Credentials, query
@@ -22,6 +20,8 @@ from steps.cluster.waiting import ClusterSnapshot
 from steps.core.errors import Refused, Temporary
 from steps.runbooks.scale_cluster import step as scale
 from steps.runbooks.scale_cluster.plan import Action
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.group import ROOT, SCHEMA, Server, mysql_group
 from tiphys.local.mysql import packages as mysql_packages
 
 HOST = own_subnet(85)

@@ -6,13 +6,13 @@ import threading
 from typing import Any
 
 import pytest
-from server_fixtures import own_kube as own_kube  # Imported as a pytest fixture.
-from waiting import eventually
 
 from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.core.errors import BadParameters
 from steps.runbooks.deploy_cluster.step import deploy_cluster
+from tests.help.server_fixtures import own_kube as own_kube  # Imported as a pytest fixture.
+from tests.help.waiting import eventually
 
 REJECTION = "version 99.0.0 must be between 8.0.27 and 9.1.0"
 """The message with which Oracle's operator rejects an unsupported version."""

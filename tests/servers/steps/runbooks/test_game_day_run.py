@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from game_day_story import report
 
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.workflows import INSTANCE_LABEL, is_over
@@ -23,6 +22,7 @@ from steps.runbooks.game_day.report import make
 from steps.runbooks.game_day.result import GameDayOptions
 from steps.runbooks.game_day.run import GameDay, Rules, finalize
 from steps.runbooks.game_day.steady_state import ClusterStatus
+from tests.help.runbooks.game_day_story import report
 
 Object = dict[str, Any]
 

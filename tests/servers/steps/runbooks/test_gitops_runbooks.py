@@ -7,10 +7,6 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from apiserver_help import object_of
-from book_help import make_book
-from group_cluster import make_pod
-from mysql_group import ROOT, Server
 
 from steps.cluster.client import Kube
 from steps.cluster.config.stored import EXTRA_KEY
@@ -19,6 +15,10 @@ from steps.core.errors import Refused, StepError
 from steps.runbooks.scale_cluster.step import scale_cluster
 from steps.runbooks.set_config.step import set_config
 from steps.runbooks.upgrade_cluster.step import check_upgrade, upgrade_cluster
+from tests.help.cluster.group_cluster import make_pod
+from tests.help.drills.journal import make_book
+from tests.help.local.apiserver import object_of
+from tests.help.mysql.group import ROOT, Server
 
 MYCNF = "[mysqld]\nlong_query_time = 10\n"
 SPEC = {"secretName": "demo-secret", "instances": 1, "router": {"instances": 0}, "mycnf": MYCNF, "version": "9.7.3"}

@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from upgrade_help import Platform, assert_settled, pod_uids, upgrade
-from upgrade_help import platform as platform  # Imported as a pytest fixture.
 
 from steps.core.errors import StepError
 from steps.runbooks.upgrade_cluster.rollback import set_version
 from steps.runbooks.upgrade_cluster.summary import RunSummary
+from tests.help.runbooks.upgrade import Platform, assert_settled, pod_uids, upgrade
+from tests.help.runbooks.upgrade import platform as platform  # Imported as a pytest fixture.
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
 

@@ -1,11 +1,11 @@
 """Imports the output of real dump tools into a group, and compares every member with the source."""
 
 import pytest
-from dump_sources import SCHEMAS, describe, installation_names, installation_of, source_server
-from import_help import DUMP_OPTIONS, import_text
-from mysql_group import ROOT, as_new
 
 from steps.clients.mysql.connection import query, session
+from tests.help.mysql.dump_sources import SCHEMAS, describe, installation_names, installation_of, source_server
+from tests.help.mysql.group import ROOT, as_new
+from tests.help.runbooks.import_sql import DUMP_OPTIONS, import_text
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
 

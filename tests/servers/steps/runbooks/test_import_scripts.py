@@ -3,11 +3,11 @@
 import re
 
 import pytest
-from binlog_help import sql
-from import_help import contents, import_text, run_client
-from mysql_group import as_new
 
 from steps.core.errors import Refused, StepError
+from tests.help.backups.binlogs import sql
+from tests.help.mysql.group import as_new
+from tests.help.runbooks.import_sql import contents, import_text, run_client
 
 COUNTED = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n INT);"
 KEYLESS = "CREATE TABLE t (id INT NOT NULL, n INT);"

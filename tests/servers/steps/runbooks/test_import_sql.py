@@ -6,10 +6,6 @@ from types import SimpleNamespace
 
 import mysql.connector
 import pytest
-from import_help import DUMP_OPTIONS, SHOP, contents, import_text, run_client
-from mysql_group import ROOT, mysql_group
-from platform_help import own_subnet
-from waiting import eventually
 
 from steps.backups.encryption import Key, Keyring
 from steps.backups.loading.rows import Target
@@ -24,6 +20,10 @@ from steps.runbooks.import_sql.reading import programs
 from steps.runbooks.import_sql.reading.decoding import decoded
 from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
 from steps.runbooks.restore.abandon import abandon_restores
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.group import ROOT, mysql_group
+from tests.help.runbooks.import_sql import DUMP_OPTIONS, SHOP, contents, import_text, run_client
+from tests.help.waiting import eventually
 
 TABLE = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n INT);\n"
 

@@ -13,20 +13,21 @@ from typing import Any
 
 import pytest
 import yaml
-from apiserver_help import ApiServer, pod
 from click.testing import CliRunner
-from platform_help import own_subnet
-from rbac_proxy import acting_as
-from roles_help import documents
 
 from steps.cluster.client import Kube, connect
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.runbooks.incident_report import collect
 from steps.runbooks.incident_report.collect import Collector
 from steps.runbooks.incident_report.step import incident_report
+from tests.help import PROJECT
+from tests.help.local.apiserver import ApiServer, pod
+from tests.help.local.platform import own_subnet
+from tests.help.tiphys.rbac_proxy import acting_as
+from tests.help.workflows.roles import documents
 
 KIT = [item for item in documents("roles.yaml") if not item["kind"].startswith("Cluster")]
-GRANT = Path(__file__).parents[2] / "manifests/examples/operator-log.yaml"
+GRANT = PROJECT / "manifests/examples/operator-log.yaml"
 ADDRESS = f"{own_subnet(98)}.77"
 PASSWORD = "Ti7-correct-horse"
 SINCE = datetime.now(UTC) - timedelta(hours=1)

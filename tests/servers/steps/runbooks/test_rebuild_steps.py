@@ -3,13 +3,6 @@
 from contextlib import contextmanager, suppress
 
 import pytest
-from apiserver_help import object_of
-from binlog_help import sql
-from divergence_help import catch_up, commit_empty, insert, next_gtid, on_secondary, shop, stopped
-from group_cluster import READY, make_cluster
-from killing import Killed
-from mysql_group import FORGET, GROUP, REGISTER, THREE
-from roles_help import may
 
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_terminating
@@ -27,6 +20,13 @@ from steps.runbooks.reap.step import reap
 from steps.runbooks.rebuild_member import survey, volume
 from steps.runbooks.rebuild_member.step import rebuild_member, rebuild_preflight
 from steps.runbooks.scale_cluster import step as scale_step
+from tests.help.backups.binlogs import sql
+from tests.help.cluster.group_cluster import READY, make_cluster
+from tests.help.killing import Killed
+from tests.help.local.apiserver import object_of
+from tests.help.mysql.divergence import catch_up, commit_empty, insert, next_gtid, on_secondary, shop, stopped
+from tests.help.mysql.group import FORGET, GROUP, REGISTER, THREE
+from tests.help.workflows.roles import may
 
 __all__ = ["shop"]
 pytestmark = pytest.mark.timeout(900)

@@ -8,14 +8,6 @@ from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from apiserver_help import object_of
-from binlog_help import Archived, sql
-from group_cluster import make_cluster
-from mysql_group import FORGET, GROUP, ROOT, mysql_group
-from platform_help import own_subnet
-from server_fixtures import own_kube as own_kube  # Imported as the pytest fixture `kube`.
-from stuck_group import join_and_die
-from waiting import eventually
 
 from steps.clients.mysql.connection import close, query
 from steps.clients.mysql.held_gtids import held_gtids
@@ -32,6 +24,14 @@ from steps.core.errors import BadParameters, Refused, TimedOut
 from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.repair_cluster.archive import read_archived
 from steps.runbooks.repair_cluster.step import repair_cluster, repair_preflight
+from tests.help.backups.binlogs import Archived, sql
+from tests.help.cluster.group_cluster import make_cluster
+from tests.help.local.apiserver import object_of
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.group import FORGET, GROUP, ROOT, mysql_group
+from tests.help.mysql.stuck_group import join_and_die
+from tests.help.server_fixtures import own_kube as own_kube  # Imported as the pytest fixture `kube`.
+from tests.help.waiting import eventually
 
 pytestmark = pytest.mark.timeout(1200)
 NO_DECISIONS = {"accept": None, "winner": None, "fenced": None}

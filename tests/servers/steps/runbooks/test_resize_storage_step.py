@@ -8,9 +8,6 @@ import sys
 from contextlib import suppress
 
 import pytest
-from killing import Killed
-from roles_help import may
-from waiting import eventually
 
 from steps.clients.kube.api import ExecResult
 from steps.clients.kube.errors import error_for_status
@@ -23,6 +20,9 @@ from steps.orchestration.rollback.step import roll_back
 from steps.runbooks.resize_storage import growth, step
 from steps.runbooks.resize_storage.sizes import plain_size
 from steps.runbooks.resize_storage.stateful_set import saved_name, template_size
+from tests.help.killing import Killed
+from tests.help.waiting import eventually
+from tests.help.workflows.roles import may
 from tiphys.local.api.client import Kube as LocalKube
 from tiphys.local.innodbcluster.spec import parse
 from tiphys.local.operator.ensure import ensure_objects

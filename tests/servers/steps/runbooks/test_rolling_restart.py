@@ -7,10 +7,6 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from apiserver_help import object_of
-from group_kubelet import Kubelet, primary, started
-from mysql_group import ROOT, Server
-from waiting import eventually
 
 from steps.clients.mysql.connection import close, query
 from steps.cluster.client import Kube
@@ -23,6 +19,10 @@ from steps.cluster.topology import read_topology
 from steps.cluster.waiting import read_cluster
 from steps.core.errors import Refused, StepError, VerdictAborted
 from steps.runbooks.rolling_restart.step import NAME, RollingRestartOutputs, rolling_restart
+from tests.help.cluster.group_kubelet import Kubelet, primary, started
+from tests.help.local.apiserver import object_of
+from tests.help.mysql.group import ROOT, Server
+from tests.help.waiting import eventually
 
 RUN = "rolling-1"
 

@@ -8,12 +8,6 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer, object_of
-from book_help import make_book
-from group_cluster import make_pod, run
-from killing import Killed
-from login_loop import accepts, login_loop
-from mysql_group import ROOT, THREE, Server
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.password_hash import hash_like, matches
@@ -24,6 +18,12 @@ from steps.core.errors import Refused, TimedOut
 from steps.runbooks.archive_binlogs.account import create_account
 from steps.runbooks.rotate_credentials import servers, step
 from steps.runbooks.rotate_credentials.secret import ACCOUNTS, read_secret
+from tests.help.cluster.group_cluster import make_pod, run
+from tests.help.drills.journal import make_book
+from tests.help.killing import Killed
+from tests.help.local.apiserver import ApiServer, object_of
+from tests.help.mysql.group import ROOT, THREE, Server
+from tests.help.mysql.login_loop import accepts, login_loop
 
 FIRST = "it's the först"
 SECRETS = {

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import pytest
-from backup_server import alone
-from mysql_group import MEMBER, ROOT
-from replace_help import drop_schemas, run, user_schemas
 
 from steps.clients.mysql.connection import query, session
 from steps.core.errors import Refused
 from steps.runbooks.load_sample_data.load import DataSet
 from steps.runbooks.load_sample_data.step import fill
+from tests.help.backups.server import alone
+from tests.help.mysql.group import MEMBER, ROOT
+from tests.help.runbooks.replace import drop_schemas, run, user_schemas
 
 
 @pytest.fixture

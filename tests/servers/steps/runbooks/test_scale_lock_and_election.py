@@ -6,11 +6,6 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from group_cluster import kube as kube  # Imported as a pytest fixture.
-from group_cluster import place as place  # Imported as a pytest fixture.
-from group_cluster import servers as servers  # Imported as a pytest fixture.
-from mysql_group import ROOT, Server
-from switch_help import switch
 
 from steps.clients.mysql.connection import close, query
 from steps.cluster.client import Kube
@@ -27,6 +22,11 @@ from steps.drills.faults.registry import Switchover
 from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.reap.step import reap
 from steps.runbooks.scale_cluster import step as scale_step
+from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
+from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
+from tests.help.cluster.group_cluster import servers as servers  # Imported as a pytest fixture.
+from tests.help.mysql.group import ROOT, Server
+from tests.help.runbooks.switch import switch
 from workflows.scale_cluster import build
 
 

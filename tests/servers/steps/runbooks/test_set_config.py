@@ -8,10 +8,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer, object_of
-from group_kubelet import Kubelet, leave, primary, started
-from mysql_group import SETTINGS, Server
-from waiting import eventually
 
 from steps.clients.mysql.connection import close, query
 from steps.cluster.client import Kube
@@ -25,6 +21,10 @@ from steps.orchestration.rollback import step as undo
 from steps.runbooks.set_config import step
 from steps.runbooks.set_config.apply import SettingRejected
 from steps.runbooks.set_config.step import SetConfigOutputs, set_config
+from tests.help.cluster.group_kubelet import Kubelet, leave, primary, started
+from tests.help.local.apiserver import ApiServer, object_of
+from tests.help.mysql.group import SETTINGS, Server
+from tests.help.waiting import eventually
 
 RUN = "set-config-1"
 MYCNF = "# the shop's\n[mysqld]\nlong_query_time = 10\n"

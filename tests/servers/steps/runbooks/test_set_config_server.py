@@ -10,7 +10,6 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from mysql_group import ROOT, THREE, Server
 
 from steps.clients.mysql.connection import close, connect, query
 from steps.cluster.config.stored import StoredConfig
@@ -28,6 +27,7 @@ from steps.runbooks.set_config.plan import MemberSettings, Plan
 from steps.runbooks.set_config.rollback import SavedConfig
 from steps.runbooks.set_config.settings import Setting, forbidden, parse
 from steps.runbooks.set_config.validate import Answer, check, sources_of
+from tests.help.mysql.group import ROOT, THREE, Server
 from tiphys.local.mysql import packages as mysql_packages
 
 TEXTS = ("Enumeration", "Set", "String")

@@ -6,7 +6,6 @@ from typing import Any
 
 import mysql.connector
 import pytest
-from reap_help import kube as kube  # Imported as a pytest fixture.
 
 from steps.clients.mysql import connection
 from steps.clients.mysql.connection import Credentials
@@ -19,6 +18,7 @@ from steps.runbooks.set_config.apply import SavedVariable
 from steps.runbooks.set_config.plan import MemberSettings, Plan
 from steps.runbooks.set_config.settings import parse
 from steps.runbooks.set_config.survey import too_big
+from tests.help.runbooks.reap import kube as kube  # Imported as a pytest fixture.
 
 ROOT = Credentials("root", "only-for-tests")
 FILES = StoredConfig(None, "")

@@ -6,10 +6,6 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing
 
 import pytest
-from group_cluster import kube as kube  # Imported as a pytest fixture.
-from group_cluster import place as place  # Imported as a pytest fixture.
-from group_cluster import run
-from mysql_group import ROOT, Server
 
 from steps.clients.mysql.connection import query
 from steps.cluster.client import Kube
@@ -18,6 +14,10 @@ from steps.core.errors import StepError
 from steps.runbooks.set_resources import buffer_pool
 from steps.runbooks.set_resources.buffer_pool import POOL, Pool, resize_members
 from steps.runbooks.set_resources.sizes import MIB
+from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
+from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
+from tests.help.cluster.group_cluster import run
+from tests.help.mysql.group import ROOT, Server
 
 PODS = ("demo-0", "demo-1", "demo-2")
 ALLOCATED = (

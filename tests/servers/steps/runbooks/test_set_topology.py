@@ -12,12 +12,6 @@ from typing import Any
 
 import mysql.connector
 import pytest
-from group_cluster import kube as kube  # Imported as a pytest fixture.
-from group_cluster import place as place  # Imported as a pytest fixture.
-from group_cluster import run
-from group_cluster import servers as servers  # Imported as a pytest fixture.
-from mysql_group import REPLICATION, ROOT, Server
-from waiting import eventually
 
 from steps.clients.mysql.connection import close, query
 from steps.cluster import waiting
@@ -41,6 +35,12 @@ from steps.runbooks.set_topology import step as set_topology_step
 from steps.runbooks.set_topology.rollback import topology_undo
 from steps.runbooks.set_topology.step import SetTopologyOutputs, parse_lifetime, set_topology
 from steps.runbooks.switch_primary.step import switch_primary
+from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
+from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
+from tests.help.cluster.group_cluster import run
+from tests.help.cluster.group_cluster import servers as servers  # Imported as a pytest fixture.
+from tests.help.mysql.group import REPLICATION, ROOT, Server
+from tests.help.waiting import eventually
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.operator import group
 

@@ -9,14 +9,6 @@ from typing import Any
 
 import mysql.connector
 import pytest
-from group_cluster import NET, run
-from group_cluster import kube as kube  # Imported as a pytest fixture.
-from group_cluster import place as place  # Imported as a pytest fixture.
-from group_cluster import servers as servers  # Imported as a pytest fixture.
-from group_kubelet import primary
-from http_help import Quiet, serving
-from mysql_group import Server
-from switch_help import NO_APP, switch
 
 from steps.clients.mysql.connection import close, query
 from steps.cluster import ledger as ledger_table
@@ -28,6 +20,14 @@ from steps.runbooks.rolling_restart.step import rolling_restart
 from steps.runbooks.scale_cluster.step import scale_cluster
 from steps.runbooks.set_topology.step import set_topology
 from steps.runbooks.switch_primary.step import NAME, node_problem, switch_primary
+from tests.help.cluster.group_cluster import NET, run
+from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
+from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
+from tests.help.cluster.group_cluster import servers as servers  # Imported as a pytest fixture.
+from tests.help.cluster.group_kubelet import primary
+from tests.help.http_server import Quiet, serving
+from tests.help.mysql.group import Server
+from tests.help.runbooks.switch import NO_APP, switch
 
 
 @contextmanager

@@ -7,14 +7,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
-from binlog_help import sql
-from divergence_help import catch_up, commit_empty, executed, insert, on_secondary, purge, stopped
-from group_cluster import kube as kube  # Imported as a pytest fixture.
-from group_cluster import place as place  # Imported as a pytest fixture.
-from group_kubelet import primary
-from mysql_group import GROUP, ROOT
-from switch_help import switch
-from waiting import eventually
 
 from steps.clients.mysql.connection import query, session
 from steps.cluster.group_mode.switch import to_single
@@ -28,6 +20,14 @@ from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import Switchover
 from steps.runbooks.set_topology.step import set_topology
 from steps.runbooks.switch_primary.step import switch_primary
+from tests.help.backups.binlogs import sql
+from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
+from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
+from tests.help.cluster.group_kubelet import primary
+from tests.help.mysql.divergence import catch_up, commit_empty, executed, insert, on_secondary, purge, stopped
+from tests.help.mysql.group import GROUP, ROOT
+from tests.help.runbooks.switch import switch
+from tests.help.waiting import eventually
 
 pytestmark = pytest.mark.timeout(900)
 HIT = "UPDATE shop.hits SET n = n + 1"

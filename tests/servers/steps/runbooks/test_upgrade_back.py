@@ -6,8 +6,6 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from reap_help import drilled, noted, run
-from reap_help import kube as kube  # Imported as a pytest fixture.
 
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
@@ -18,6 +16,8 @@ from steps.core.errors import StepError
 from steps.runbooks.upgrade_cluster import rollback
 from steps.runbooks.upgrade_cluster import step as upgrade_cluster
 from steps.runbooks.upgrade_cluster.roll import RollingUpgrade
+from tests.help.runbooks.reap import drilled, noted, run
+from tests.help.runbooks.reap import kube as kube  # Imported as a pytest fixture.
 
 BEFORE = {"version": "9.7.3", "target": "9.7.4", "back": "in place", "servers": {}}
 

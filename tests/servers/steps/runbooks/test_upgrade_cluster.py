@@ -5,11 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from apiserver_help import object_of
-from group_kubelet import primary
-from upgrade_help import RUN, Platform, assert_settled, containers, pod_uids, upgrade
-from upgrade_help import platform as platform  # Imported as a pytest fixture.
-from waiting import eventually
 
 from steps.cluster.locks import cluster_lock
 from steps.cluster.operator.images import pause_updates, tags, updates_paused
@@ -19,6 +14,11 @@ from steps.core.errors import Refused, StepError
 from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.upgrade_cluster.rollback import NAME, ROLLBACK_FAILED, set_version, try_rollback
 from steps.runbooks.upgrade_cluster.step import CheckUpgradeOutputs, check_upgrade
+from tests.help.cluster.group_kubelet import primary
+from tests.help.local.apiserver import object_of
+from tests.help.runbooks.upgrade import RUN, Platform, assert_settled, containers, pod_uids, upgrade
+from tests.help.runbooks.upgrade import platform as platform  # Imported as a pytest fixture.
+from tests.help.waiting import eventually
 
 pytestmark = pytest.mark.timeout(900)
 

@@ -11,15 +11,15 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
-from binlogs_cli_help import bucket as bucket  # Imported as a pytest fixture.
-from binlogs_cli_help import listed, run, secret
-from binlogs_cli_help import shop as shop  # Imported as a pytest fixture.
-from mysql_group import ROOT
 
 from steps.backups.binlogs.archive.documents import Gap, Piece, iso
 from steps.backups.binlogs.archive.layout import Archive
 from steps.clients.mysql.connection import session
 from steps.clients.mysql.gtid import GtidSet
+from tests.help.mysql.group import ROOT
+from tests.help.tiphys.binlogs_cli import bucket as bucket  # Imported as a pytest fixture.
+from tests.help.tiphys.binlogs_cli import listed, run, secret
+from tests.help.tiphys.binlogs_cli import shop as shop  # Imported as a pytest fixture.
 from tiphys.local.mysql import packages
 
 VALUES = {

@@ -8,14 +8,14 @@ import shlex
 from dataclasses import replace
 
 import pytest
-from binlog_help import Archived, sql
-from binlogs_cli_help import bucket as bucket  # Imported as a pytest fixture.
-from binlogs_cli_help import listed, run, secret
-from binlogs_cli_help import shop as shop  # Imported as a pytest fixture.
-from mysql_group import ROOT
 from rich.cells import cell_len
 
 from steps.backups.binlogs.archive.layout import Archive
+from tests.help.backups.binlogs import Archived, sql
+from tests.help.mysql.group import ROOT
+from tests.help.tiphys.binlogs_cli import bucket as bucket  # Imported as a pytest fixture.
+from tests.help.tiphys.binlogs_cli import listed, run, secret
+from tests.help.tiphys.binlogs_cli import shop as shop  # Imported as a pytest fixture.
 
 UUID = "6ccd780c-baba-1026-9564-5b8c656024db"
 

@@ -5,15 +5,15 @@ from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 
 import pytest
-from binlog_help import Archived, plain_session, purge, sql
-from binlogs_cli_help import listed, run, secret
-from group_cluster import make_cluster
-from mysql_group import as_new
 from rich.cells import cell_len
-from tls_help import issued
 
 from steps.backups.binlogs.replay.channel import executed
 from steps.clients.mysql.gtid import GtidSet
+from tests.help.backups.binlogs import Archived, plain_session, purge, sql
+from tests.help.cluster.group_cluster import make_cluster
+from tests.help.mysql.group import as_new
+from tests.help.mysql.tls import issued
+from tests.help.tiphys.binlogs_cli import listed, run, secret
 from tiphys.binlogs import members, sources
 from tiphys.local.api.errors import ApiError
 from tiphys.local.apiserver import server as api_server

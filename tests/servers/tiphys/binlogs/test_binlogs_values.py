@@ -1,6 +1,6 @@
 """The values that `tiphys binlogs show` decodes equal those that the server returns.
 
-``TIPHYS_EXAMPLES=2000 pytest -m soak tests/servers/test_binlogs_values.py`` tests more tables.
+``TIPHYS_EXAMPLES=2000 pytest -m soak tests/servers/tiphys/binlogs/test_binlogs_values.py`` tests more tables.
 """
 
 import json
@@ -11,15 +11,15 @@ from decimal import Decimal
 
 import mysql.connector
 import pytest
-from binlog_help import sql
-from binlogs_cli_help import bucket as bucket  # Imported as a pytest fixture.
-from binlogs_cli_help import shop as shop  # Imported as a pytest fixture.
 from hypothesis import HealthCheck, Phase, given, settings
-from mysql_group import ROOT
-from random_table_setup import LAX
-from random_tables import JSON, SHAPES, Column, Table, quoted, table
 
 from steps.clients.mysql.connection import query, session
+from tests.help.backups.binlogs import sql
+from tests.help.mysql.group import ROOT
+from tests.help.mysql.random_table_setup import LAX
+from tests.help.mysql.random_tables import JSON, SHAPES, Column, Table, quoted, table
+from tests.help.tiphys.binlogs_cli import bucket as bucket  # Imported as a pytest fixture.
+from tests.help.tiphys.binlogs_cli import shop as shop  # Imported as a pytest fixture.
 from tiphys.binlogs.charsets import decode_text
 from tiphys.binlogs.filters import ChangeFilter
 from tiphys.binlogs.reading import ArchiveReader

@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 import yaml
-from apiserver_help import ApiServer
-from helm_help import CHART, Helm, Object, Objects, by_name, helm, of_kind, parse
 
 from steps.cluster.policy.declaration import Declaration, parse_declaration
+from tests.help.local.apiserver import ApiServer
+from tests.help.tiphys.helm import CHART, Helm, Object, Objects, by_name, helm, of_kind, parse
 from tiphys.clients.cluster import Address, Cluster
 from tiphys.clients.secret_names import secret_name
 from tiphys.install import artifacts, credentials, images, instance, kustomize, pack

@@ -7,7 +7,8 @@ from importlib.metadata import version
 from pathlib import Path
 
 import yaml
-from helm_help import PROJECT, Helm, Object, Objects, helm, of_kind, parse
+
+from tests.help.tiphys.helm import PROJECT, Helm, Object, Objects, helm, of_kind, parse
 
 __all__ = ["helm"]
 

@@ -7,8 +7,9 @@ import json
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer
-from helm_help import CHART, Helm, helm
+
+from tests.help.local.apiserver import ApiServer
+from tests.help.tiphys.helm import CHART, Helm, helm
 
 __all__ = ["helm"]
 

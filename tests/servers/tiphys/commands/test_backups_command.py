@@ -11,12 +11,12 @@ from datetime import UTC, datetime, timedelta
 import pytest
 import yaml
 from click.testing import CliRunner
-from s3_faults import Proxy, Server, bucket_of
 
 from steps.backups.catalog.manifest import File, Manifest
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from tests.help.s3.faults import Proxy, Server, bucket_of
 from tiphys.cli import cli
 from tiphys.runs.backups import number, seconds, size
 

@@ -6,12 +6,12 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 from click.testing import CliRunner
-from fleet_help import HOURLY, Stored, add_cluster, add_namespace, declare, finished_run
-from s3_faults import bucket_of
 
 from steps.backups.binlogs.archive.documents import Gap
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
+from tests.help.s3.faults import bucket_of
+from tests.help.tiphys.fleet import HOURLY, Stored, add_cluster, add_namespace, declare, finished_run
 from tiphys.cli import cli
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import Forbidden

@@ -6,10 +6,10 @@ import base64
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer
-from http_help import Quiet, serving
-from install_help import connect, tiphys
 
+from tests.help.http_server import Quiet, serving
+from tests.help.local.apiserver import ApiServer
+from tests.help.tiphys.install import connect, tiphys
 from tiphys.clients.cluster import Address, Cluster
 from tiphys.errors import Forbidden, ToolError
 from tiphys.install import pack

@@ -7,12 +7,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from controller_objects import MERGE, Object, deployment, put, status
-from dead_letter_help import letter, run
-from local_install_help import kube as kube  # Imported as a pytest fixture.
-from local_install_help import settings as settings  # Imported as a pytest fixture.
-from s3_real import own_s3
 
+from tests.help.orchestration.dead_letters import letter, run
+from tests.help.s3.real import own_s3
+from tests.help.tiphys.controller_objects import MERGE, Object, deployment, put, status
+from tests.help.tiphys.local_install import kube as kube  # Imported as a pytest fixture.
+from tests.help.tiphys.local_install import settings as settings  # Imported as a pytest fixture.
 from tiphys.clients.cluster import Address, Cluster
 from tiphys.clients.objects import Kube
 from tiphys.doctor import check_argo, check_cluster, check_controllers, check_events, check_images, check_s3

@@ -4,25 +4,23 @@ import json
 import re
 import shutil
 import subprocess
-from pathlib import Path
 
 import pytest
 import yaml
-from apiserver_help import needs_kubectl
-from controller_objects import MERGE, deployment, put
-from local_install_help import few_workflows as few_workflows  # Imported as a pytest fixture.
-from local_install_help import install, run
-from local_install_help import kube as kube  # Imported as a pytest fixture.
-from local_install_help import settings as settings  # Imported as a pytest fixture.
-from local_install_help import small_pack as small_pack  # Imported as a pytest fixture.
 
 from steps.clients.kube.workflows import INSTANCE_LABEL
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from tests.help import PROJECT
+from tests.help.local.apiserver import needs_kubectl
+from tests.help.tiphys.controller_objects import MERGE, deployment, put
+from tests.help.tiphys.local_install import few_workflows as few_workflows  # Imported as a pytest fixture.
+from tests.help.tiphys.local_install import install, run
+from tests.help.tiphys.local_install import kube as kube  # Imported as a pytest fixture.
+from tests.help.tiphys.local_install import settings as settings  # Imported as a pytest fixture.
+from tests.help.tiphys.local_install import small_pack as small_pack  # Imported as a pytest fixture.
 from tiphys.doctor import argo_config, check_argo, check_controllers
 from tiphys.errors import Forbidden
 from tiphys.install import instance, pack, upstream
-
-ROOT = Path(__file__).parents[2]
 
 
 @pytest.fixture
@@ -157,7 +155,7 @@ def test_instance_id_is_set_on_all_run_sources_and_kept_until_removed(kube, cont
 
 @needs_kubectl
 def test_the_documented_kustomization_sets_the_instance_id_everywhere(tmp_path):
-    snippet = re.search(r"^    labels:\n(?:     .*\n)+", (ROOT / "docs/install.md").read_text(), re.MULTILINE)[0]
+    snippet = re.search(r"^    labels:\n(?:     .*\n)+", (PROJECT / "docs/install.md").read_text(), re.MULTILINE)[0]
     shutil.copytree(pack.folder(), tmp_path / "manifests")
     kustomization = {"resources": ["manifests/overlays/github"], **yaml.safe_load(snippet)}
     (tmp_path / "kustomization.yaml").write_text(yaml.safe_dump(kustomization))

@@ -8,9 +8,9 @@ import sys
 from importlib.metadata import version
 
 import pytest
-from install_help import ARGO, MERGE, connect, named, tiphys, versions
 
 from steps.core import polling
+from tests.help.tiphys.install import ARGO, MERGE, connect, named, tiphys, versions
 from tiphys.clients.objects import Kube
 from tiphys.doctor import check_step_image
 from tiphys.doctor.findings import Finding

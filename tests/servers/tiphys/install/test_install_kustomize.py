@@ -6,9 +6,9 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from apiserver_help import needs_kubectl
-from overlay_help import MANIFESTS, copy_with_few_workflows, named
 
+from tests.help.local.apiserver import needs_kubectl
+from tests.help.tiphys.overlays import MANIFESTS, copy_with_few_workflows, named
 from tiphys.install import kustomize, pack
 
 

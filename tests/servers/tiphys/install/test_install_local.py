@@ -6,12 +6,12 @@ import json
 from typing import Any
 
 import pytest
-from local_install_help import few_workflows as few_workflows  # Imported as a pytest fixture.
-from local_install_help import install, run
-from local_install_help import kube as kube  # Imported as a pytest fixture.
-from local_install_help import settings as settings  # Imported as a pytest fixture.
-from local_install_help import small_pack as small_pack  # Imported as a pytest fixture.
 
+from tests.help.tiphys.local_install import few_workflows as few_workflows  # Imported as a pytest fixture.
+from tests.help.tiphys.local_install import install, run
+from tests.help.tiphys.local_install import kube as kube  # Imported as a pytest fixture.
+from tests.help.tiphys.local_install import settings as settings  # Imported as a pytest fixture.
+from tests.help.tiphys.local_install import small_pack as small_pack  # Imported as a pytest fixture.
 from tiphys.clients.objects import Kube
 from tiphys.install import applyset, pack
 from tiphys.install.plan import members

@@ -6,10 +6,9 @@ import subprocess
 import sys
 from pathlib import Path
 
+from tests.help import PROJECT
 from tiphys.install import kind, kustomize, pack, upstream
 from tiphys.local.s3 import build
-
-PROJECT = Path(__file__).parents[2]
 
 
 def test_built_package_includes_the_manifests(tmp_path: Path) -> None:

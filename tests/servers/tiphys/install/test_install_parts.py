@@ -6,8 +6,19 @@ import json
 
 import pytest
 import yaml
-from install_help import ARGO, MERGE, RBAC, as_namespace_admin, connect, install, named, node_bindings, tiphys, versions
 
+from tests.help.tiphys.install import (
+    ARGO,
+    MERGE,
+    RBAC,
+    as_namespace_admin,
+    connect,
+    install,
+    named,
+    node_bindings,
+    tiphys,
+    versions,
+)
 from tiphys.install import apply, pack, plan
 
 S3 = "--s3-bucket reports --s3-endpoint http://127.0.0.1:9 --s3-keys none"

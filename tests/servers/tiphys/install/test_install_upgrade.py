@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 import yaml
-from apiserver_help import ApiServer
-from install_help import ARGO, Object, connect, install, named, small_pack, tiphys
 
+from tests.help import PROJECT
+from tests.help.local.apiserver import ApiServer
+from tests.help.tiphys.install import ARGO, Object, connect, install, named, small_pack, tiphys
 from tiphys.clients.objects import Kube
 from tiphys.doctor import run as doctor
 from tiphys.doctor.findings import ERROR, Finding
@@ -83,7 +82,7 @@ def test_install_is_refused_if_the_bus_cannot_get_a_volume(kube: Kube, monkeypat
 
 
 def test_manual_and_chart_give_the_commands_that_restart_the_bus() -> None:
-    root = Path(__file__).parents[2]
+    root = PROJECT
     for path, namespace in (
         ("docs/upgrade.md", "tiphys"),
         ("charts/tiphys/templates/NOTES.txt", "{{ .Release.Namespace }}"),

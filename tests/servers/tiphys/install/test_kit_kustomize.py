@@ -8,9 +8,9 @@ import subprocess
 
 import pytest
 import yaml
-from apiserver_help import needs_kubectl
-from overlay_help import MANIFESTS, named
 
+from tests.help.local.apiserver import needs_kubectl
+from tests.help.tiphys.overlays import MANIFESTS, named
 from tiphys.clients.cluster import Address, Cluster
 from tiphys.clients.objects import Kube
 from tiphys.install import applyset, artifacts, kustomize, parts

@@ -10,11 +10,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
-from apiserver_help import pod
-from book_help import make_book
-from drill_facts import topology
-from rbac_proxy import acting_as
-from roles_help import documents
 
 from steps.clients.kube import cordon
 from steps.cluster.client import connect
@@ -35,6 +30,11 @@ from steps.orchestration.schedules.start import ScheduleProblem
 from steps.runbooks.reap.step import reap
 from steps.runbooks.schedule_binlogs.step import reconcile
 from steps.runbooks.switch_primary.step import node_problem
+from tests.help.drills.facts import topology
+from tests.help.drills.journal import make_book
+from tests.help.local.apiserver import pod
+from tests.help.tiphys.rbac_proxy import acting_as
+from tests.help.workflows.roles import documents
 from tiphys.install import parts
 from workflows import archive_binlogs, schedule_binlogs
 

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 
 import pytest
 import yaml
-from apiserver_help import ApiServer
-from helm_help import Helm, Object, Objects, by_name, helm, of_kind
-from install_help import ARGO, connect, install, named, small_pack
 
+from tests.help.local.apiserver import ApiServer
+from tests.help.tiphys.helm import Helm, Object, Objects, by_name, helm, of_kind
+from tests.help.tiphys.install import ARGO, connect, install, named, small_pack
 from tiphys.install import pack, report_encryption
 
 __all__ = ["helm", "small_pack"]

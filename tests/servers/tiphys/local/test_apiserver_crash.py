@@ -11,8 +11,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from apiserver_help import ApiServerProcess, config_map
 
+from tests.help.local.apiserver import ApiServerProcess, config_map
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError, Unreachable
 from tiphys.local.api.registry import by_plural

@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer, config_map
 from kubernetes import client
 from kubernetes.client.rest import ApiException
-from official_client import NAMESPACE
-from official_client import core as core  # Imported as a pytest fixture.
-from waiting import eventually
 
+from tests.help.local.apiserver import ApiServer, config_map
+from tests.help.local.official_client import NAMESPACE
+from tests.help.local.official_client import core as core  # Imported as a pytest fixture.
+from tests.help.waiting import eventually
 from tiphys.local.api.registry import by_plural
 from tiphys.local.apiserver.lifecycle import copy_of
 from tiphys.local.apiserver.store import Store

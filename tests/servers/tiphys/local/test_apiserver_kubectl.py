@@ -7,8 +7,8 @@ import subprocess
 import sys
 
 import pytest
-from apiserver_help import ApiServer, needs_kubectl
 
+from tests.help.local.apiserver import ApiServer, needs_kubectl
 from tiphys.local.process.launch import Launch, save_launch
 
 pytestmark = needs_kubectl

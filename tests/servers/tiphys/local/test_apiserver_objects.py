@@ -13,9 +13,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer, ApiServerProcess, pod, tls_context
 from kubernetes import client, config
 from kubernetes.client.rest import ApiException
+
+from tests.help.local.apiserver import ApiServer, ApiServerProcess, pod, tls_context
 
 NAMESPACE = "default"
 

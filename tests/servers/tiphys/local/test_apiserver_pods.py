@@ -12,12 +12,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer, pod
 from kubernetes import client, config
 from kubernetes.client.rest import ApiException
 from kubernetes.stream import stream
-from waiting import eventually
 
+from tests.help.local.apiserver import ApiServer, pod
+from tests.help.waiting import eventually
 from tiphys.local.apiserver.logs import _start_of_tail
 from tiphys.local.process.launch import Launch, save_launch
 

@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer, config_map
 from kubernetes import client, watch
 from kubernetes.client.rest import ApiException
-from official_client import NAMESPACE
-from official_client import core as core  # Imported as a pytest fixture.
 
+from tests.help.local.apiserver import ApiServer, config_map
+from tests.help.local.official_client import NAMESPACE
+from tests.help.local.official_client import core as core  # Imported as a pytest fixture.
 from tiphys.local.api.registry import by_plural
 from tiphys.local.apiserver import watches
 from tiphys.local.apiserver.store import Store

@@ -9,9 +9,9 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from apiserver_help import ApiServer, ApiServerProcess, config_map
-from waiting import eventually_async
 
+from tests.help.local.apiserver import ApiServer, ApiServerProcess, config_map
+from tests.help.waiting import eventually_async
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists, ApiError, Conflict, Invalid, NotFound, Unreachable
 from tiphys.local.api.informer import Informer, WorkQueue, reconcile_loop

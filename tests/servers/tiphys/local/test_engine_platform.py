@@ -15,9 +15,9 @@ import pytest
 import pytest_asyncio
 import yaml
 from moto.server import ThreadedMotoServer
-from platform_help import NO_PUBLIC_CAS, new_home, running
-from waiting import eventually_async
 
+from tests.help.local.platform import NO_PUBLIC_CAS, new_home, running
+from tests.help.waiting import eventually_async
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists
 from tiphys.local.api.object_store import ArtifactStore

@@ -6,9 +6,9 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from platform_help import free_network
-from taken_port import taken_port
 
+from tests.help.local.platform import free_network
+from tests.help.local.taken_port import taken_port
 from tiphys.local.platform import free_addresses
 from tiphys.local.platform.record import write_format
 from tiphys.local.process.settings import Settings

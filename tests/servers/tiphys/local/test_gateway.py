@@ -14,8 +14,9 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from apiserver_help import ApiServer
-from gateway_help import (
+
+from tests.help.local.apiserver import ApiServer
+from tests.help.local.gateway import (
     DRILL,
     TOKEN,
     call,
@@ -28,8 +29,7 @@ from gateway_help import (
     with_webhook_port,
     workflows,
 )
-from waiting import eventually
-
+from tests.help.waiting import eventually
 from tiphys.local.api.client import Kube
 from tiphys.local.process.settings import Settings
 

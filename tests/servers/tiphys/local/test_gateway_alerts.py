@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import pytest
-from alerts_help import alert, alertmanager, grafana_payload, payload, server_pod, stamp
-from gateway_help import DRILL, TOKEN, call, create, running_gateway, secret, with_webhook_port
-from waiting import eventually
 
 from eventsources import runbooks, watch
 from sensors import alerts as sensor
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.orchestration.manifest import arguments_of
 from steps.runbooks.dispatch_alerts.step import dispatch_alerts as dispatch
+from tests.help.local.gateway import DRILL, TOKEN, call, create, running_gateway, secret, with_webhook_port
+from tests.help.orchestration.alerts import alert, alertmanager, grafana_payload, payload, server_pod, stamp
+from tests.help.waiting import eventually
 from workflows import dispatch_alerts, dispatch_failure
 
 

@@ -17,12 +17,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer
-from gateway_help import create, in_kube, unhurried, with_webhook_port, workflows
-from platform_help import NO_PUBLIC_CAS
-from waiting import eventually
 
 from sensors.calendar import sensor
+from tests.help.local.apiserver import ApiServer
+from tests.help.local.gateway import create, in_kube, unhurried, with_webhook_port, workflows
+from tests.help.local.platform import NO_PUBLIC_CAS
+from tests.help.waiting import eventually
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
 from tiphys.local.events.calendar import parse_go_time

@@ -8,14 +8,23 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from apiserver_help import ApiServer
-from gateway_help import DRILL, call, create, in_kube, objects, running_gateway, template, with_webhook_port, workflows
-from waiting import eventually, eventually_async
-
 from eventsources.runbooks import event_source
 from eventsources.triggerable import Runbook
 from sensors.runbooks import sensor
 from steps.runbooks.reap.dead_letters import LABEL, read
+from tests.help.local.apiserver import ApiServer
+from tests.help.local.gateway import (
+    DRILL,
+    call,
+    create,
+    in_kube,
+    objects,
+    running_gateway,
+    template,
+    with_webhook_port,
+    workflows,
+)
+from tests.help.waiting import eventually, eventually_async
 from tiphys.local.api.client import Kube
 from tiphys.local.events.store import Store
 from tiphys.local.events.worker import Worker

@@ -11,13 +11,23 @@ from typing import Any
 from urllib.parse import urlencode
 
 import pytest
-from apiserver_help import ApiServer
-from gateway_help import DRILL, GHOST, Answer, call, create, objects, running_gateway, with_webhook_port, workflows
-from github_help import DELIVERY, OURS, dispatch
-from waiting import eventually
 
 from eventsources import github as source
 from sensors import github
+from tests.help.local.apiserver import ApiServer
+from tests.help.local.gateway import (
+    DRILL,
+    GHOST,
+    Answer,
+    call,
+    create,
+    objects,
+    running_gateway,
+    with_webhook_port,
+    workflows,
+)
+from tests.help.waiting import eventually
+from tests.help.workflows.github import DELIVERY, OURS, dispatch
 from tiphys.local.process.settings import Settings
 
 SECRET = "shared-with-github"

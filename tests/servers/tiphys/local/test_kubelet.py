@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from pods_help import Cluster, cluster, condition, gone, main_status, phase_is, pod, signal_main, wait_pod
-from waiting import eventually_async
 
+from tests.help.local.pods import Cluster, cluster, condition, gone, main_status, phase_is, pod, signal_main, wait_pod
+from tests.help.waiting import eventually_async
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import Conflict, NotFound
 from tiphys.local.process.launch import LaunchError, exec_env, exec_launch, main_process

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from waiting import eventually_async
 
+from tests.help.waiting import eventually_async
 from tiphys.local.kubelet.container import Container, PodView
 from tiphys.local.kubelet.processes import CONTAINER_VARIABLE, members
 from tiphys.local.kubelet.records import ContainerRecord

@@ -5,10 +5,10 @@ from __future__ import annotations
 import time
 from typing import Any
 
-from apiserver_help import ApiServer
 from kubernetes import client, config
 
 from steps.cluster.client import Kube
+from tests.help.local.apiserver import ApiServer
 from tiphys.local.kubelet.nodes import node_object
 
 

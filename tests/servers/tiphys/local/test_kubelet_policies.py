@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from pods_help import Cluster, cluster, condition, pod, wait_pod
-from waiting import eventually_async
 
+from tests.help.local.pods import Cluster, cluster, condition, pod, wait_pod
+from tests.help.waiting import eventually_async
 from tiphys.local.api.client import Kube
 from tiphys.local.kubelet import partition, tcp_md5
 from tiphys.local.kubelet.partition import PartitionEnforcer

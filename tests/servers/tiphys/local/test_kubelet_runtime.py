@@ -8,8 +8,8 @@ import signal
 from pathlib import Path
 
 import pytest
-from waiting import eventually_async
 
+from tests.help.waiting import eventually_async
 from tiphys.local.kubelet import processes, runtime
 from tiphys.local.kubelet.processes import CONTAINER_VARIABLE, members
 from tiphys.local.kubelet.runtime import ContainerProcess, new_container_id

@@ -8,8 +8,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from needed_programs import require
 
+from tests.help.programs.needed_programs import require
 from tiphys.local.mysql import debian_packages
 from tiphys.local.mysql import packages as mysql_packages
 from tiphys.local.mysql.debian_packages import DownloadFailed, Source, archive_sources, one_line_sources, stanza_sources

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
-from apiserver_help import ApiServer
 
+from tests.help.local.apiserver import ApiServer
 from tiphys.local.api.client import Kube
 from tiphys.local.platform.manifests import ManifestError, apply, changes, read_folder
 from tiphys.local.platform.remove_nodes import remove_node_objects

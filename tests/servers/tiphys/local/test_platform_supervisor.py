@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from platform_help import clean, new_home
-from waiting import eventually
 
+from tests.help.local.platform import clean, new_home
+from tests.help.waiting import eventually
 from tiphys.local.platform.parts import Part
 from tiphys.local.platform.record import Record, hold, is_up
 from tiphys.local.platform.shutdown import end_everything

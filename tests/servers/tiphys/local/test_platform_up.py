@@ -11,12 +11,12 @@ import sys
 from pathlib import Path
 
 import pytest
-from apiserver_help import ApiServer
 from click.testing import CliRunner
 from kubernetes import client, config
-from platform_help import PATIENCE, clean, free_network, free_port, new_home, tool
-from waiting import eventually
 
+from tests.help.local.apiserver import ApiServer
+from tests.help.local.platform import PATIENCE, clean, free_network, free_port, new_home, tool
+from tests.help.waiting import eventually
 from tiphys.cli import cli
 from tiphys.commands.platform import memory_warning
 from tiphys.local.api.client import Kube

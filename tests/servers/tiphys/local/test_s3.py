@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 import yaml
 from botocore.exceptions import ClientError
-from platform_help import clean, new_home, program_on_path, running
-from waiting import eventually, eventually_async
 
+from tests.help.local.platform import clean, new_home, program_on_path, running
+from tests.help.waiting import eventually, eventually_async
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
 from tiphys.local.process.processes import of_platform

@@ -11,10 +11,10 @@ import aiohttp
 import mysql.connector
 import pytest
 from aiohttp.test_utils import TestServer
-from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
-from mysql_group import ROOT, Server
-from platform_help import free_ports
 
+from tests.help.backups.server import standalone_server as standalone_server  # Imported as a pytest fixture.
+from tests.help.local.platform import free_ports
+from tests.help.mysql.group import ROOT, Server
 from tiphys.local.containers import webapp
 from tiphys.local.kubelet.environment import names_services, resolve, service_variables
 from tiphys.local.kubelet.images import launch

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import pytest
 import yaml
-from alerts_help import alertmanager_with, run_for_payload
-from notify_help import receiving
-from waiting import eventually
 
 from steps.orchestration.manifest import arguments_of
 from steps.runbooks.dispatch_alerts.payload import parse_alerts
+from tests.help import PROJECT
+from tests.help.orchestration.alerts import alertmanager_with, run_for_payload
+from tests.help.orchestration.notify import receiving
+from tests.help.waiting import eventually
 
 OURS = {"namespace": "tiphys", "severity": "critical"}
 ALERTS = {
@@ -39,7 +39,7 @@ ROUTES = {
 
 def documented(own_routes):
     """Return the manual's routes, with `own_routes` in the place of its comment."""
-    text = re.search(r"```yaml\n(.*?)```", (Path(__file__).parents[2] / "docs/alerts.md").read_text(), re.DOTALL)[1]
+    text = re.search(r"```yaml\n(.*?)```", (PROJECT / "docs/alerts.md").read_text(), re.DOTALL)[1]
     first, own, last = yaml.safe_load(text.replace("# Your own routes go here.", "- own"))["route"]["routes"]
     assert own == "own"
     return [first, *own_routes, last]

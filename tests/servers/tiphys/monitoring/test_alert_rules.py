@@ -13,10 +13,10 @@ from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 
 import pytest
-from promtool_help import DAY, END, HOUR, MINUTE, Controller, Promtool, promtool, rendered_rules
 
 from steps.backups.status.backups import backup_status, judge_backups
 from steps.orchestration.inspection.outputs import cluster_metrics
+from tests.help.tiphys.promtool import DAY, END, HOUR, MINUTE, Controller, Promtool, promtool, rendered_rules
 from tiphys.monitoring.dashboard import PANELS, dashboard
 from workflows.building.metrics import METRICS
 

@@ -20,8 +20,11 @@ from pathlib import Path
 import boto3
 import pytest
 import yaml
-from apiserver_help import ApiServer
-from gateway_help import (
+
+from steps.drills.faults.registry import FAULTS
+from tests.help import PROJECT
+from tests.help.local.apiserver import ApiServer
+from tests.help.local.gateway import (
     DRILL,
     create,
     objects,
@@ -31,16 +34,14 @@ from gateway_help import (
     with_webhook_port,
     workflows,
 )
-from platform_help import free_network, running
-from runs_cli_help import ENDED, call, node, put_run
-
-from steps.drills.faults.registry import FAULTS
+from tests.help.local.platform import free_network, running
+from tests.help.tiphys.runs_cli import ENDED, call, node, put_run
 from tiphys.local.process.settings import Settings
 from tiphys.local.s3.credentials import load_or_make
 from tiphys.local.s3.state import wait_until_ready
 from tiphys.runs import reports
 
-REAL_DRILL = Path(__file__).parents[2] / "manifests/base/workflows/failover-drill.yaml"
+REAL_DRILL = PROJECT / "manifests/base/workflows/failover-drill.yaml"
 
 
 @pytest.fixture(scope="module")

@@ -14,15 +14,15 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from apiserver_help import ApiServer
-from gateway_help import create, in_kube, objects, workflows
-from http_help import Quiet, serving
-from runs_cli_help import call, node, put_run
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.retry import TRIES
 from steps.clients.kube.workflows import nodes_of, resume_patch, suspended_nodes
 from steps.core.errors import BadParameters
+from tests.help.http_server import Quiet, serving
+from tests.help.local.apiserver import ApiServer
+from tests.help.local.gateway import create, in_kube, objects, workflows
+from tests.help.tiphys.runs_cli import call, node, put_run
 from tiphys.clients.cluster import Address, Cluster
 from tiphys.local.api.client import Kube
 from tiphys.local.process.settings import Settings

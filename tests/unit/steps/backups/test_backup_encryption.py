@@ -9,7 +9,6 @@ import os
 from pathlib import Path
 
 import pytest
-from backup_keys import new_key
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -17,6 +16,7 @@ from steps.backups.catalog.manifest import File, Manifest
 from steps.backups.dump_format.source import FolderSource, read_all
 from steps.backups.encryption import SEGMENT, TAG_BYTES, Cipher, DecryptionError, Key, Keyring
 from steps.core.errors import BadParameters, StepError
+from tests.help.backups.keys import new_key
 
 HEAD = 40
 

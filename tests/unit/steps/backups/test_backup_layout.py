@@ -7,7 +7,6 @@ import json
 from typing import Any
 
 import pytest
-from sample_dump import SAMPLE_DUMP
 
 from steps.backups.catalog.manifest import MANIFEST, File, Manifest
 from steps.backups.dump_format import server_schema
@@ -24,6 +23,7 @@ from steps.backups.dump_format.layout import (
     escape,
     parse_chunk_name,
 )
+from tests.help.backups.sample_dump import SAMPLE_DUMP
 
 SAMPLE = Manifest(
     name="demo-20261121-134500",

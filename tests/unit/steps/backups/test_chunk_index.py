@@ -5,9 +5,9 @@ from __future__ import annotations
 import random
 
 import pytest
-from sample_dump import SAMPLE_DUMP
 
 from steps.backups.dump_format.layout import DONE, ChunkIndex, Done, InvalidDump, chunk_length
+from tests.help.backups.sample_dump import SAMPLE_DUMP
 
 MIB = 1024 * 1024
 

@@ -1,15 +1,15 @@
 """Tests of how the `s3-prefix` setting affects the steps and the keys of Argo's artifacts."""
 
 import json
-from pathlib import Path
 
 import pytest
 import yaml
-from engine_simulation import Play, World
 
 from steps.clients.s3.settings import Settings
 from steps.cluster.operator.mysqlbackup import new_mysqlbackup
 from steps.core.errors import BadParameters
+from tests.help import PROJECT
+from tests.help.local.engine_simulation import Play, World
 from tiphys.local.engine.model import OUTPUTS
 from workflows import failover_drill, game_day, prune_backups, verify_backup
 from workflows.building.pack import REPORT_FOLDER
@@ -71,5 +71,5 @@ def test_templates_that_use_the_report_folder_declare_its_input_once(runbook):
 
 
 def test_settings_have_the_label_that_lets_argo_read_them():
-    manifest = yaml.safe_load((Path(__file__).parents[2] / "manifests/base/settings.yaml").read_text())
+    manifest = yaml.safe_load((PROJECT / "manifests/base/settings.yaml").read_text())
     assert manifest["metadata"]["labels"]["workflows.argoproj.io/configmap-type"] == "Parameter"

@@ -8,6 +8,7 @@ import pytest
 
 from steps.clients.s3.settings import VARIABLES, Settings
 from steps.core.errors import BadParameters
+from tests.help import PROJECT
 
 PLAIN = {"S3_BUCKET": "tiphys", "AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "hidden-secret"}
 FILE = "".join(f"[{p}]\naws_access_key_id = {p}-key\naws_secret_access_key = {p}-secret\n" for p in ("default", "prod"))
@@ -113,6 +114,6 @@ def test_invalid_endpoint_is_reported_without_its_password(endpoint: str, shown:
 
 
 def test_docs_list_every_setting() -> None:
-    page = (Path(__file__).parents[2] / "docs" / "settings.md").read_text()
+    page = (PROJECT / "docs" / "settings.md").read_text()
     for variable in VARIABLES:
         assert f"| `{variable.key}` | {variable.help} |" in page, variable

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 
 import pytest
-from chart_cluster import RESOURCES, chart_cluster, placement
 
 from eventsources.triggerable import runbook_of
 from steps.backups.scratch.spec import scratch_fields
@@ -14,6 +13,7 @@ from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST, DRILLS_LABEL, ENVI
 from steps.cluster.spec.references import excessive_access, references
 from steps.cluster.spec.source import SourceSpec
 from steps.core.errors import BadParameters
+from tests.help.cluster.chart_cluster import RESOURCES, chart_cluster, placement
 from workflows.restore import build
 
 SECRET = "hunter2"

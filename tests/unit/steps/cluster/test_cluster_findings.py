@@ -5,8 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from health_facts import GOOD, topology
-
 from steps.backups.catalog.listing import Backup, Catalog
 from steps.backups.catalog.verifications import Verification
 from steps.backups.status.backups import backup_status, judge_backups, read_backups
@@ -18,6 +16,7 @@ from steps.cluster.health.servers import Server
 from steps.cluster.operator.pending_work import PendingWork
 from steps.cluster.topology import Topology, View
 from steps.orchestration.inspection.judge import judge_facts
+from tests.help.cluster.health_facts import GOOD, topology
 from tiphys.runs.backups import omitted_lines
 
 REPAIR = "tiphys submit repair-cluster -p cluster=demo"

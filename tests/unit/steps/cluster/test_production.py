@@ -1,7 +1,6 @@
 """One function decides whether a cluster is production, for every spelling."""
 
 import ast
-from pathlib import Path
 
 import pytest
 
@@ -12,8 +11,7 @@ from steps.cluster.policy.declared import Declarations
 from steps.cluster.policy.production import is_production, is_protected
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import ClusterRequest
-
-ROOT = Path(__file__).parents[2]
+from tests.help import PROJECT
 
 
 def cluster(labels: dict[str, str]) -> Cluster:
@@ -70,9 +68,9 @@ def test_label_is_suggested_for_production_without_affecting_health() -> None:
 
 def test_no_other_code_compares_with_production() -> None:
     comparing = {
-        str(file.relative_to(ROOT))
+        str(file.relative_to(PROJECT))
         for package in ("steps", "workflows", "sensors", "eventsources", "tiphys")
-        for file in (ROOT / package).rglob("*.py")
+        for file in (PROJECT / package).rglob("*.py")
         if "prod" in (text := file.read_text())
         for node in ast.walk(ast.parse(text))
         if isinstance(node, ast.Compare | ast.MatchValue)

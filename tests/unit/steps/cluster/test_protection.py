@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from engine_simulation import End, Play, World
 
 from steps import cli
 from steps.clients.kube.errors import Forbidden
@@ -18,10 +17,12 @@ from steps.core.declare import StepCommand
 from steps.core.errors import Refused
 from steps.core.runbook import declarations
 from steps.orchestration.notify.state import stamp
+from tests.help import PROJECT
+from tests.help.local.engine_simulation import End, Play, World
 from tiphys.merge_patch import merge
 from workflows.building.protection import needs_approval
 
-MANIFESTS = Path(__file__).parents[2] / "manifests/base/workflows"
+MANIFESTS = PROJECT / "manifests/base/workflows"
 SLOTS = {f"tiphys/ConfigMap/tiphys-settings/max-concurrent-{kind}": 4 for kind in ("runs", "dry-runs")}
 NEW_GATES = [name for name, each in declarations().items() if needs_approval(each) and not each.approval]
 OWN_GATES = [name for name, each in declarations().items() if each.approval]

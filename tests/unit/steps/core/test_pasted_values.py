@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import click
 import pytest
-from typed_values_help import by_cli, by_step, by_webhook
 
 from steps.cli import main
 from steps.clients.mysql.gtid import GtidSet
@@ -13,6 +12,7 @@ from steps.cluster.spec.innodbcluster import my_cnf
 from steps.core.errors import BadParameters
 from steps.core.parameters import Text, describe_characters
 from steps.runbooks.set_config.settings import parse
+from tests.help.workflows.typed_values import by_cli, by_step, by_webhook
 
 A = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5"
 B = "4f22fa47-71ca-11e1-9e33-c80aa9429562:nightly:7"

@@ -2,13 +2,13 @@
 
 import ast
 import re
-from pathlib import Path
 
 import pytest
 
 from steps.core.runbook import runbook_modules
+from tests.help import PROJECT
 
-STEPS = Path(__file__).parents[2] / "steps"
+STEPS = PROJECT / "steps"
 OPERATOR = re.compile(
     r"mysql\.oracle\.com|\binnodbclusters\b|\bmysqlbackups\b|privsecrets|initconf|datadir-|kopf|mysqladmin|localroot"
     r"|component=|mysql_innodb_cluster|^-(router|instances)\b"

@@ -7,8 +7,6 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
-from drill_facts import facts, topology
-from drill_story import EXPELLED_AT, measurement, replace_pod
 
 from steps.clients.kube import cordon
 from steps.clients.kube.scheduling import selector_matches
@@ -23,6 +21,8 @@ from steps.drills.faults.samples import PodSample
 from steps.drills.guards import refusals
 from steps.drills.report.result import evaluate
 from steps.drills.report.timeline import timeline
+from tests.help.drills.facts import facts, topology
+from tests.help.drills.story import EXPELLED_AT, measurement, replace_pod
 
 OPTIONS = DrainOptions("run-1")
 EVICTED = Decision("tiphys", "demo-0", "uid-1", Action.EVICT, "", 90)

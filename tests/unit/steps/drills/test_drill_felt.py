@@ -8,7 +8,6 @@ from typing import Any
 from xml.etree import ElementTree
 
 import pytest
-from drill_story import FAULT_AT, WHOLE_AT, measurement, verified
 
 from steps.drills.measurement import Measurement, load, save
 from steps.drills.report.page import render
@@ -17,6 +16,7 @@ from steps.drills.report.result import to_json as report_of
 from steps.drills.report.step import write
 from steps.drills.workload.http_clients import Request
 from steps.drills.workload.http_summary import HttpAvailability, summarize, to_json
+from tests.help.drills.story import FAULT_AT, WHOLE_AT, measurement, verified
 
 URL = "http://shop/"
 

@@ -4,7 +4,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
-from drill_facts import facts, topology
 
 from steps.clients.kube.workflows import phase_of
 from steps.cluster.locks.cluster_lock import ANNOTATION, ClusterLock, is_stale, read
@@ -12,6 +11,7 @@ from steps.cluster.topology import Topology
 from steps.core.errors import Refused
 from steps.drills.faults.registry import FAULTS
 from steps.drills.guards import describe_plan, is_switched_off, kill_switch_message, refusals, require_safe
+from tests.help.drills.facts import facts, topology
 
 
 @pytest.mark.parametrize("fault", FAULTS.values(), ids=list(FAULTS))

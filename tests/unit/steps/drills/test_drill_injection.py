@@ -7,10 +7,7 @@ from dataclasses import replace
 from typing import cast
 from unittest.mock import MagicMock
 
-import drill_story as story
 import pytest
-from drill_facts import facts
-from waiting import eventually
 
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
@@ -25,6 +22,9 @@ from steps.drills.workload.app_endpoint import AppEndpoint
 from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.clock import Clock
 from steps.drills.workload.http_clients import Request
+from tests.help.drills import story
+from tests.help.drills.facts import facts
+from tests.help.waiting import eventually
 
 CONTEXT = FaultContext(cast(Kube, None), "demo", Credentials("", ""), "run-1")
 

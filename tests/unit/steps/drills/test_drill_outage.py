@@ -5,9 +5,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, cast
 
-import drill_story as story
 import pytest
-from drill_facts import facts, topology
 
 from steps.clients.kube.api import ExecResult
 from steps.clients.mysql.connection import Credentials
@@ -24,6 +22,8 @@ from steps.drills.measurement import Measurement, from_json, to_json
 from steps.drills.report.result import evaluate
 from steps.drills.target import rollback_state
 from steps.drills.workload.attempts import Attempt, Outcome
+from tests.help.drills import story
+from tests.help.drills.facts import facts, topology
 
 NOTICED_AT, FORCED_AT, BACK_AT, WHOLE_AT = 9.0, 12.0, 12.4, 20.0
 """Times at which the survivor loses quorum, a new group forms, writes resume, and all members are ONLINE."""

@@ -4,9 +4,7 @@ import json
 import re
 from pathlib import Path
 
-import drill_story as story
 import pytest
-from drill_story import measurement, verified
 
 from steps.drills.measurement import Measurement
 from steps.drills.report.page import render
@@ -15,6 +13,8 @@ from steps.drills.report.slowness import DegradedPeriod, degraded_periods, sente
 from steps.drills.report.step import write
 from steps.drills.report.timeline import Band
 from steps.drills.workload.attempts import Attempt, Outcome
+from tests.help.drills import story
+from tests.help.drills.story import measurement, verified
 
 FAULT, END = 10.0, 40.0
 

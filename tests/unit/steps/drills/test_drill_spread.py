@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import cast
 
 import pytest
-from drill_facts import topology
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import TooManyRequests
@@ -16,6 +15,7 @@ from steps.cluster.topology import Topology
 from steps.drills.faults.drain import spread
 from steps.drills.faults.drain.spread import ColocatedMember, colocated_members
 from steps.drills.faults.fault import FaultContext
+from tests.help.drills.facts import topology
 
 
 class BlocksOnce:

@@ -18,8 +18,9 @@ from steps.drills import measurement
 from steps.drills.report import result
 from steps.drills.workload import verification
 from steps.runbooks.game_day import state
+from tests.help import PROJECT
 
-STORED = Path(__file__).parent.parent / "data/drill-0.1.0"
+STORED = PROJECT / "tests/data/drill-0.1.0"
 LOCKS = json.loads((STORED / "lock.json").read_text())
 
 

@@ -4,9 +4,7 @@ import math
 from dataclasses import replace
 from pathlib import Path
 
-import drill_story as story
 import pytest
-from drill_story import measurement, replace_pod, verified
 
 from steps.core.errors import BadParameters
 from steps.drills.abort_limits import AbortLimits, last_acknowledged
@@ -20,6 +18,8 @@ from steps.drills.report.page import render
 from steps.drills.report.result import evaluate
 from steps.drills.report.timeline import NEVER_LOST, Moment, bands, phases, timeline
 from steps.drills.workload.attempts import Outcome, outcome_of_error, steady_since, unsteady
+from tests.help.drills import story
+from tests.help.drills.story import measurement, replace_pod, verified
 
 
 def test_timeline_contains_every_event_of_a_crash() -> None:

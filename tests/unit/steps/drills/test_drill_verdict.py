@@ -7,9 +7,7 @@ from html.parser import HTMLParser
 from pathlib import Path
 from xml.etree import ElementTree
 
-import drill_story as story
 import pytest
-from drill_story import measurement, verified
 
 from steps.core.report.svg import Scale, highest, rows_without_overlap, ticks
 from steps.drills import measurement as files
@@ -25,6 +23,8 @@ from steps.drills.workload.clock import Stall
 from steps.drills.workload.verification import LedgerCopy, Verification, compare, load, save
 from steps.drills.workload.write_clients import ClientRecord
 from steps.runbooks.set_config.settings import forbidden, parse
+from tests.help.drills import story
+from tests.help.drills.story import measurement, verified
 
 
 def result(measured: Measurement | None = None, **losing: object) -> Result:

@@ -7,7 +7,6 @@ import re
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from alerts_help import alert, grafana_payload, payload, run_for_payload
 
 from eventsources.runbooks import LARGEST_ALERTS
 from eventsources.triggerable import WITHHELD, triggerable
@@ -17,6 +16,7 @@ from steps.orchestration.manifest import arguments_of
 from steps.runbooks.dispatch_alerts import rules
 from steps.runbooks.dispatch_alerts.mapping import Action, parse_settings
 from steps.runbooks.dispatch_alerts.payload import describe, parse_alerts
+from tests.help.orchestration.alerts import alert, grafana_payload, payload, run_for_payload
 from tiphys.install import pack
 from tiphys.local.events.triggers import EventRefused
 

@@ -10,7 +10,6 @@ from typing import Any
 from xml.etree import ElementTree
 
 import pytest
-from health_facts import GOOD
 
 from steps.backups.status.backups import BackupStatus
 from steps.clients.mysql import option_file
@@ -26,6 +25,7 @@ from steps.core.errors import FoundCritical, FoundWarning
 from steps.orchestration.inspection import judge
 from steps.orchestration.inspection.examine import CheckedCluster
 from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, failure, write_reports
+from tests.help.cluster.health_facts import GOOD
 
 NOW = datetime(2026, 11, 21, tzinfo=UTC)
 SETTINGS = {"max_connections": "151", "server_id": "1000", "sql_mode": "A,B"}

@@ -5,7 +5,6 @@ from dataclasses import replace
 from datetime import timedelta
 
 import pytest
-from notify_help import START, secret, workflow
 
 from steps.orchestration.notify import state as stored
 from steps.orchestration.notify.message import Message
@@ -13,6 +12,7 @@ from steps.orchestration.notify.rules import Rules
 from steps.orchestration.notify.run import Run
 from steps.orchestration.notify.settings import Settings, parse
 from steps.orchestration.notify.state import Condition, Queued, State, stamp
+from tests.help.orchestration.notify import START, secret, workflow
 
 CRON = {"workflows.argoproj.io/cron-workflow": "schedule-binlogs"}
 FORM = {

@@ -4,13 +4,12 @@ import json
 from datetime import timedelta
 from typing import Any
 
-from notify_help import START, workflow
-
 from steps.orchestration.notify.message import PROBLEM, RECOVERY
 from steps.orchestration.notify.rules import Rules
 from steps.orchestration.notify.run import Run
 from steps.orchestration.notify.settings import Settings
 from steps.orchestration.notify.state import State, load, stamp
+from tests.help.orchestration.notify import START, workflow
 
 SCHEDULED = {"tiphys.dev/trigger": "schedule"}
 MANUAL_KEY, SCHEDULED_KEY = "failed/demo/backup", "failed/demo/backup/scheduled"

@@ -7,7 +7,6 @@ from typing import Any
 from xml.etree import ElementTree
 
 import pytest
-from game_day_story import look, record, report, state
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -15,6 +14,7 @@ from steps.core.report.verdict import Outcome
 from steps.runbooks.game_day import junit, page
 from steps.runbooks.game_day.history import MIN_RUNS, comparable, compare
 from steps.runbooks.game_day.result import GameDayOptions, Result, evaluate, to_json
+from tests.help.runbooks.game_day_story import look, record, report, state
 
 TWO = "switchover, crash"
 

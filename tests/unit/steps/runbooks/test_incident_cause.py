@@ -7,12 +7,12 @@ from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
-from incident_help import PODS, event, members, oracle, real
 
 from steps.runbooks.incident_report import attribution as own_runs
 from steps.runbooks.incident_report import wording
 from steps.runbooks.incident_report.cause import diagnose
 from steps.runbooks.incident_report.evidence import ContainerRun, Evidence
+from tests.help.runbooks.incidents import PODS, event, members, oracle, real
 
 SURVIVORS = ("demo-0", "demo-2")
 

@@ -9,13 +9,13 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from incident_help import GROUP, PODS, real
 
 from steps.cluster.operator.log import own_lines
 from steps.runbooks.incident_report import report, timeline
 from steps.runbooks.incident_report.cause import diagnose
 from steps.runbooks.incident_report.evidence import Evidence, Gap
 from steps.runbooks.incident_report.redact import Redactor, inline_secrets, secret_values
+from tests.help.runbooks.incidents import GROUP, PODS, real
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from statefulset_help import CLAIMS, names, stateful
 
 from eventsources.triggerable import INTERNAL_LABEL, MANUAL_ONLY, triggerable
 from steps.clients.mysql.gtid import GtidSet
@@ -22,6 +21,7 @@ from steps.runbooks.rebuild_member.plan import (
     resolve_member,
 )
 from steps.runbooks.rebuild_member.result import stale_rows
+from tests.help.local.statefulsets import CLAIMS, names, stateful
 from tiphys.documentation import runbooks_page
 from tiphys.local.controllers import statefulset
 from workflows import rebuild_member

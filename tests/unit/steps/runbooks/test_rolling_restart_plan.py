@@ -6,7 +6,6 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
-from topology_help import topology
 
 from steps.cluster.restarts.restart_plan import (
     Method,
@@ -24,6 +23,7 @@ from steps.cluster.restarts.restart_plan import (
 from steps.core.errors import BadParameters
 from steps.core.report.text import WIDTH
 from steps.runbooks.rolling_restart.step import describe_dry_run, format_time, parse_time, require_past, rolling_restart
+from tests.help.cluster.topology import topology
 
 NOON = datetime(2026, 11, 21, 12, tzinfo=UTC)
 EARLY, LATE = "2026-11-21T11:00:00Z", "2026-11-21T12:00:03Z"

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from topology_help import topology
-
 from steps.runbooks.scale_cluster.plan import CurrentSize, plan
 from steps.runbooks.scale_cluster.plan import describe as in_words
+from tests.help.cluster.topology import topology
 
 
 def current(count: int = 3, primary: int = 0, claims: tuple[str, ...] = ()) -> CurrentSize:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from roles_help import may
 
 from steps.clients.kube.errors import Forbidden
 from steps.cluster.operator.version import finding, read_operator
 from steps.cluster.version_path import Version
+from tests.help.workflows.roles import may
 
 CLUSTER = {"metadata": {"name": "demo", "annotations": {"mysql.oracle.com/mysql-operator-version": "9.1.0-2.2.2"}}}
 REGISTRY = "container-registry.oracle.com:443/mysql/community-operator"

@@ -1,4 +1,4 @@
-"""Tests of the chart's generated files. tests/servers/test_chart.py renders them with Helm."""
+"""Tests of the chart's generated files. tests/servers/tiphys/chart/test_chart.py renders them with Helm."""
 
 from __future__ import annotations
 
@@ -7,10 +7,9 @@ from pathlib import Path
 
 import yaml
 
+from tests.help import PROJECT
 from tiphys.chart import files
 from tiphys.rendering import Rendering
-
-PROJECT = Path(__file__).parents[2]
 
 
 def test_new_objects_and_settings_need_no_change_to_the_generator() -> None:

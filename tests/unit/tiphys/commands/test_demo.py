@@ -13,10 +13,11 @@ import pytest
 from click.testing import CliRunner
 
 from steps.clients.loopback import is_loopback
+from tests.help import PROJECT
 from tiphys.commands import demo
 from tiphys.local.platform.record import hold
 
-LOST_WRITE = json.loads((Path(__file__).parents[1] / "data/drill-0.1.0/report.json").read_text())
+LOST_WRITE = json.loads((PROJECT / "tests/data/drill-0.1.0/report.json").read_text())
 
 
 @pytest.fixture

@@ -3,9 +3,9 @@
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from fleet_help import finished_run
 
 from steps.backups.binlogs.archive.spans import Span
+from tests.help.tiphys.fleet import finished_run
 from tiphys.fleet.row import Result, Row
 from tiphys.fleet.runs import health_of
 from tiphys.fleet.table import lines

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION, kubectl
+from tests.help import PROJECT
 from tiphys.clients.objects import MANAGER
 
-ROOT = Path(__file__).parents[2]
 SETS_A_FIELD = re.compile(
     r"kubectl .*((label|annotate) .*(innodbcluster|namespace|configmap) .*=|patch configmap tiphys-settings)"
 )
@@ -21,7 +20,7 @@ def test_neither_flux_nor_the_installer_takes_over_the_fields() -> None:
 
 def test_every_command_that_sets_a_label_or_a_setting_names_the_field_manager() -> None:
     patterns = ("README.md", "docs/*.md", "charts/tiphys/templates/*", "steps/**/*.py", "tiphys/**/*.py")
-    texts = [path.read_text().replace("\\\n", " ") for pattern in patterns for path in ROOT.glob(pattern)]
+    texts = [path.read_text().replace("\\\n", " ") for pattern in patterns for path in PROJECT.glob(pattern)]
     commands = [
         line for text in texts for line in text.splitlines() if "kubectl " in line and SETS_A_FIELD.search(line)
     ]

@@ -8,9 +8,9 @@ from importlib.metadata import version
 from pathlib import Path
 
 import pytest
-from overlay_help import MANIFESTS, Object, named
 
 from steps.backups.binlogs.replay import source_server
+from tests.help.tiphys.overlays import MANIFESTS, Object, named
 from tiphys.errors import ToolError
 from tiphys.install import images, kustomize, pack
 

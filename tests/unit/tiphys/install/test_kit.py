@@ -7,10 +7,10 @@ import json
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from engine_simulation import Play, World
-from overlay_help import MANIFESTS
 
 from steps.orchestration.schedules.idle import IDLE_LABEL
+from tests.help.local.engine_simulation import Play, World
+from tests.help.tiphys.overlays import MANIFESTS
 from tiphys.install import artifacts, kustomize, parts
 from tiphys.install.stagger import stagger
 from tiphys.local.api.timestamps import format_time

@@ -6,8 +6,8 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
-from statefulset_help import CLAIMS, names, stateful
 
+from tests.help.local.statefulsets import CLAIMS, names, stateful
 from tiphys.local.api.label_selectors import selects
 from tiphys.local.controllers import disruption, job, statefulset
 from tiphys.local.controllers.deployment import Scale, next_scales, recreate_scales, surge_and_unavailable

@@ -4,7 +4,8 @@ from typing import Any
 
 import pytest
 import yaml
-from engine_simulation import End, Play, Script, World
+
+from tests.help.local.engine_simulation import End, Play, Script, World
 
 HEAD = "kind: Workflow\nmetadata: {name: wf}\nspec:\n"
 LEAF = "{image: i, command: [c], args: [x]}"

@@ -2,8 +2,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from engine_simulation import End, Play, World
-
+from tests.help.local.engine_simulation import End, Play, World
 from tiphys.local.engine.locks import Locks
 
 TEMPLATE = """

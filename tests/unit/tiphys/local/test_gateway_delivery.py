@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from gateway_help import DRILL
 
 from sensors.runbooks import sensor
+from tests.help.local.gateway import DRILL
 from tiphys.local.events.check import check
 from tiphys.local.events.delivery import Backoff, RateLimiter
 from tiphys.local.events.store import Store

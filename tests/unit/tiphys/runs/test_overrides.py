@@ -3,11 +3,11 @@
 import click
 import pytest
 from click.testing import CliRunner
-from engine_simulation import End
-from rendered_templates import RETRY, drill, manifests, play
 
 from steps.core import declare
 from steps.core.errors import Refused
+from tests.help.local.engine_simulation import End
+from tests.help.workflows.rendered_templates import RETRY, drill, manifests, play
 from tiphys.runs.following import tree
 from tiphys.runs.logs import steps_with_pods
 from tiphys.runs.nodes import pod_name, rows

@@ -3,11 +3,11 @@
 from types import SimpleNamespace
 
 import pytest
-from notify_help import workflow
 from rich.console import Console
 
 from steps.orchestration.notify.run import Run
 from steps.orchestration.notify.wording import Wording
+from tests.help.orchestration.notify import workflow
 from tiphys.runs.following import ChangeLines, tree
 from tiphys.runs.listing import run_rows
 from tiphys.runs.nodes import phase_of, rows

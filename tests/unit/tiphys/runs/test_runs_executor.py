@@ -5,8 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 
-from run_nodes import run
-
+from tests.help.tiphys.run_nodes import run
 from tiphys.runs.log_lines import error_in, without_executor
 from tiphys.runs.logs import print_logs
 

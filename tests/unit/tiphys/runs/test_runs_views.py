@@ -7,15 +7,15 @@ import gzip
 import io
 import json
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
 from rich.console import Console
-from run_nodes import STEPS, run
 
 from steps.core.parameters import CLUSTER_NAME, Parameter
+from tests.help import PROJECT
+from tests.help.tiphys.run_nodes import STEPS, run
 from tiphys.runs.arguments import parameter_errors
 from tiphys.runs.following import summary, tree
 from tiphys.runs.listing import ABOUT, in_width, purpose, run_rows, table, template_page
@@ -24,7 +24,7 @@ from tiphys.runs.logs import steps_with_pods
 from tiphys.runs.nodes import format_duration, nodes_of, pod_name, rows, waits_for
 from tiphys.runs.rules import rules_by_parameter, value_error
 
-MANIFESTS = Path(__file__).parents[2] / "manifests/base/workflows"
+MANIFESTS = PROJECT / "manifests/base/workflows"
 NOW = datetime(2026, 11, 21, 12, 0, 30, tzinfo=UTC)
 
 

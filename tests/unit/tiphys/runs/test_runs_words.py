@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 from rich.console import Console
-from run_nodes import STEPS, run
 
+from tests.help.tiphys.run_nodes import STEPS, run
 from tiphys.errors import NotFound
 from tiphys.runs import following, step_messages
 from tiphys.runs.following import tree

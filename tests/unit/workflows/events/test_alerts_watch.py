@@ -5,18 +5,18 @@ from __future__ import annotations
 import copy
 import json
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 
 import pytest
-from alerts_help import run_for_change, server_pod
 
 from eventsources import watch
 from steps.orchestration.incidents.start import Incident, parse_event_time
 from steps.orchestration.manifest import arguments_of
 from steps.runbooks.dispatch_failure.step import Failure, dispatch_failure
+from tests.help import PROJECT
+from tests.help.orchestration.alerts import run_for_change, server_pod
 from tiphys.local.events.check import check
 
-RECORDINGS = Path(__file__).parents[1] / "data" / "operator-pods"
+RECORDINGS = PROJECT / "tests/data" / "operator-pods"
 START = datetime(2026, 12, 18, tzinfo=UTC)
 ALREADY_DELETED = {
     "rebuild-hung-member": "mycluster-2",

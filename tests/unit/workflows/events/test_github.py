@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import base64
 import json
-from pathlib import Path
 from typing import Any
 
 import pytest
-from gateway_help import DRILL
-from github_help import DELIVERY, OURS, dispatch, good
 
 from eventsources import github as source
 from eventsources.triggerable import WITHHELD, Runbook, triggerable
 from sensors import github, runbooks
+from tests.help import PROJECT
+from tests.help.local.gateway import DRILL
+from tests.help.workflows.github import DELIVERY, OURS, dispatch, good
 from tiphys.errors import ToolError
 from tiphys.install import kustomize, pack
 from tiphys.local.events import github as deliveries
@@ -156,7 +156,7 @@ def test_without_the_overlay_there_is_no_endpoint() -> None:
 
 
 def test_overlay_is_supported_and_fits_in_an_environment_variable() -> None:
-    manifests = Path(__file__).parents[2] / "manifests"
+    manifests = PROJECT / "manifests"
     built = {item["kind"]: item for item in kustomize.build(manifests / "overlays/github/component")}
     assert check(built["EventSource"]) == [] and check(built["Sensor"]) == []
     variable = base64.b64encode(json.dumps(built["Sensor"], separators=(",", ":")).encode())

@@ -7,12 +7,10 @@ import copy
 import importlib
 import json
 import re
-from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
-from gateway_help import DRILL, template
 
 from eventsources.runbooks import build as build_event_source
 from eventsources.triggerable import NARROWED, WITHHELD, Runbook, runbook_of, triggerable
@@ -23,12 +21,14 @@ from sensors.runbooks import build as build_sensor
 from sensors.runbooks import sensor
 from steps.core.parameters import CLUSTER_NAME, NAMESPACE_NAME, OBJECT_NAME, Parameter, Text
 from steps.runbooks.reap.dead_letters import LABEL, matches_run, read
+from tests.help import PROJECT
+from tests.help.local.gateway import DRILL, template
 from tiphys.local.events.check import check
 from tiphys.local.events.delivery import Backoff
 from tiphys.local.events.lua import ScriptError, run
 from tiphys.local.events.triggers import EventRefused, trigger_workflows
 
-BASE = Path(__file__).parents[2] / "manifests/base"
+BASE = PROJECT / "manifests/base"
 RUNBOOKS = [*triggerable(), DRILL]
 SENSOR = sensor(RUNBOOKS)
 SENSOR["metadata"]["namespace"] = "tiphys"

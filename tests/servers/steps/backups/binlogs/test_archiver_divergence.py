@@ -4,12 +4,12 @@ import json
 from contextlib import closing
 
 import pytest
-from backup_server import test_address
-from binlog_help import Archived, histories, sql
-from mysql_group import GROUP, mysql_group
-from waiting import eventually
 
 from steps.backups.binlogs.archive.piece_file import open_file
+from tests.help.backups.binlogs import Archived, histories, sql
+from tests.help.backups.server import test_address
+from tests.help.mysql.group import GROUP, mysql_group
+from tests.help.waiting import eventually
 
 
 @pytest.fixture

@@ -8,15 +8,15 @@ from dataclasses import replace
 from datetime import timedelta
 
 import pytest
-from binlog_help import Archived, assert_holds_once, purge, sql
-from s3_faults import ALWAYS, Fault, bucket_of
-from waiting import eventually
 
 from steps.backups.binlogs.commits import read_commits
 from steps.backups.binlogs.members import read_logs
 from steps.clients.mysql.binlog import stream
 from steps.clients.s3 import retry
 from steps.runbooks.archive_binlogs.history import open_history
+from tests.help.backups.binlogs import Archived, assert_holds_once, purge, sql
+from tests.help.s3.faults import ALWAYS, Fault, bucket_of
+from tests.help.waiting import eventually
 
 
 @pytest.fixture

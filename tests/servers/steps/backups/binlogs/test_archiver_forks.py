@@ -7,10 +7,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
-from backup_server import test_address, wait_for_a_free_name
-from binlog_help import Archived, histories, purge, reset_gtids, sql
-from mysql_group import ROOT, as_new, mysql_group
-from waiting import eventually
 
 from steps.backups.binlogs.archive.spans import span_of
 from steps.backups.binlogs.members import read_logs
@@ -24,6 +20,10 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.core.errors import Refused
 from steps.runbooks.archive_binlogs.history import open_history
 from steps.runbooks.verify_backup.replay import check_archive
+from tests.help.backups.binlogs import Archived, histories, purge, reset_gtids, sql
+from tests.help.backups.server import test_address, wait_for_a_free_name
+from tests.help.mysql.group import ROOT, as_new, mysql_group
+from tests.help.waiting import eventually
 from tiphys.binlogs.status import history_lines, history_values
 
 

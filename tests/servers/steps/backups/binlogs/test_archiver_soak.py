@@ -14,13 +14,6 @@ from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 import pytest
-import s3_faults
-from apiserver_help import ApiServer, pod
-from backup_server import alone, test_address
-from binlog_help import assert_holds_once, purge, reset_gtids, sql
-from keyring_help import with_keyring
-from mysql_group import ROOT, mysql_group
-from waiting import eventually
 
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.archive.piece_file import open_file
@@ -33,6 +26,13 @@ from steps.cluster.client import CLUSTER_LABEL
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL, ClusterRequest, new_cluster, root_secret
 from steps.core.errors import Refused, StepError
 from steps.runbooks.backup.step import back_up
+from tests.help.backups.binlogs import assert_holds_once, purge, reset_gtids, sql
+from tests.help.backups.server import alone, test_address
+from tests.help.local.apiserver import ApiServer, pod
+from tests.help.mysql.group import ROOT, mysql_group
+from tests.help.mysql.keyring import with_keyring
+from tests.help.s3 import faults as s3_faults
+from tests.help.waiting import eventually
 from tiphys.local.mysql import packages
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]

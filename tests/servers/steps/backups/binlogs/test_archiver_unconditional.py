@@ -1,9 +1,10 @@
 """Tests of two archivers on a real group and an S3 server that ignores If-None-Match."""
 
 import pytest
-from binlog_help import Archived, assert_holds_once, sql
-from s3_unconditional import unconditional
-from waiting import eventually
+
+from tests.help.backups.binlogs import Archived, assert_holds_once, sql
+from tests.help.s3.unconditional import unconditional
+from tests.help.waiting import eventually
 
 
 @pytest.mark.soak

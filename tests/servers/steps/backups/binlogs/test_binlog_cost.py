@@ -12,9 +12,6 @@ from urllib.parse import unquote
 
 import pytest
 import zstandard
-from s3_faults import ALWAYS, Fault, bucket_of
-from s3_pieces import GeneratedArchive
-from waiting import eventually
 
 from steps.backups.binlogs.archive.bundles import BUNDLED_BYTES, bundle_key, read_bundle
 from steps.backups.binlogs.archive.documents import DamagedArchive, encode
@@ -34,6 +31,9 @@ from steps.runbooks.prune_backups.binlogs import prune_binlogs
 from steps.runbooks.prune_backups.removal import apply
 from steps.runbooks.prune_backups.retention import RetentionRules
 from steps.runbooks.prune_backups.step import make_plan
+from tests.help.s3.faults import ALWAYS, Fault, bucket_of
+from tests.help.s3.pieces import GeneratedArchive
+from tests.help.waiting import eventually
 from tiphys.binlogs.reading import ArchiveReader
 from tiphys.binlogs.window import Window
 

@@ -3,12 +3,12 @@
 import subprocess
 
 import pytest
-from binlog_help import sql
-from mysql_group import ROOT
-from recovery_help import recover_into
 
 from steps.backups.binlogs.archive.piece_file import open_piece
 from steps.core.errors import Refused
+from tests.help.backups.binlogs import sql
+from tests.help.backups.recovery import recover_into
+from tests.help.mysql.group import ROOT
 from tiphys.binlogs.summary import summarize
 from tiphys.local.mysql import packages
 

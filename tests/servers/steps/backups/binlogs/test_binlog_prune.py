@@ -9,10 +9,6 @@ from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 
 import pytest
-from backup_server import lone_server, test_address, versity_bucket
-from binlog_help import Archived, sql
-from killing import Killed
-from mysql_group import ROOT, as_new
 
 from steps.backups.binlogs.archive.documents import History, Piece
 from steps.backups.binlogs.archive.layout import Archive, archives_of
@@ -28,6 +24,10 @@ from steps.clients.s3.inventory import delete_objects, list_uploads
 from steps.cluster import client
 from steps.runbooks.prune_backups.binlogs import prune_binlogs
 from steps.runbooks.prune_backups.step import prune_backups
+from tests.help.backups.binlogs import Archived, sql
+from tests.help.backups.server import lone_server, test_address, versity_bucket
+from tests.help.killing import Killed
+from tests.help.mysql.group import ROOT, as_new
 
 NOW = datetime.now(UTC).replace(microsecond=0)
 FIRST, LAST = 997, 1003

@@ -12,16 +12,16 @@ from random import Random, randrange
 
 import mysql.connector
 import pytest
-from binlog_help import Archived, sql
 from mysql.connector.errorcode import ER_NO_REFERENCED_ROW_2
-from mysql_group import ROOT, as_new
-from random_histories import EXCLUDES, RandomHistory
-from recovery_help import empty, recover_into
-from server_state import GRANT_TABLES, differences, quote, read_state
 
 from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
+from tests.help.backups.binlogs import Archived, sql
+from tests.help.backups.recovery import empty, recover_into
+from tests.help.mysql.group import ROOT, as_new
+from tests.help.mysql.random_histories import EXCLUDES, RandomHistory
+from tests.help.mysql.server_state import GRANT_TABLES, differences, quote, read_state
 
 
 def check_history(seed, source, copy, bucket):

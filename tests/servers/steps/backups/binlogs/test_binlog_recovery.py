@@ -7,15 +7,15 @@ from datetime import UTC, datetime
 
 import pytest
 import zstandard
-from backup_server import wait_for_a_free_name
-from binlog_help import Archived, purge, sql
-from mysql_group import as_new
-from recovery_help import recover_into
 
 from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.replay import feed
 from steps.clients.mysql.gtid import GtidSet
 from steps.core.errors import Refused, StepError
+from tests.help.backups.binlogs import Archived, purge, sql
+from tests.help.backups.recovery import recover_into
+from tests.help.backups.server import wait_for_a_free_name
+from tests.help.mysql.group import as_new
 from tiphys.local.mysql import packages
 
 

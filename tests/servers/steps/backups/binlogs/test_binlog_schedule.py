@@ -9,8 +9,6 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from binlog_help import Archived, purge
-from roles_help import may
 
 from steps.backups.binlogs.archive.documents import Piece
 from steps.backups.binlogs.archive.layout import Archive
@@ -24,6 +22,8 @@ from steps.core.errors import Temporary
 from steps.orchestration.schedules.start import ScheduleProblem
 from steps.runbooks.archive_binlogs.history import history_of
 from steps.runbooks.schedule_binlogs.step import reconcile
+from tests.help.backups.binlogs import Archived, purge
+from tests.help.workflows.roles import may
 from workflows import archive_binlogs, backup
 
 

@@ -1,16 +1,16 @@
 """Tests of recovering the transactions that follow a skipped transaction."""
 
-import mysql_group
 import pytest
-from backup_server import test_address
-from binlog_help import Archived, sql
-from recovery_help import recover_into
 
 from steps.backups.binlogs.impact import differences
 from steps.backups.binlogs.impact.analysis import Copy, analyze
 from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
 from steps.backups.catalog.listing import read_catalog
 from steps.core.errors import Refused
+from tests.help.backups.binlogs import Archived, sql
+from tests.help.backups.recovery import recover_into
+from tests.help.backups.server import test_address
+from tests.help.mysql import group as mysql_group
 
 PEOPLE = "CREATE TABLE app.people (id INT PRIMARY KEY, phone VARCHAR(40), mail VARCHAR(40) UNIQUE, city VARCHAR(40))"
 NOTES = (

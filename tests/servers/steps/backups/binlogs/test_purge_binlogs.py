@@ -5,11 +5,6 @@ import time
 from contextlib import closing
 
 import pytest
-from binlog_help import Archived
-from group_cluster import run
-from mysql_group import GROUP, ROOT
-from purge_help import execute_here, make_members, names, purge, write_files
-from waiting import eventually
 
 from steps.backups.binlogs.members import read_logs
 from steps.backups.purging.survey import survey
@@ -21,6 +16,11 @@ from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.core.errors import Refused, StepError
 from steps.runbooks.archive_binlogs.history import history_of, open_history
+from tests.help.backups.binlogs import Archived
+from tests.help.backups.purge import execute_here, make_members, names, purge, write_files
+from tests.help.cluster.group_cluster import run
+from tests.help.mysql.group import GROUP, ROOT
+from tests.help.waiting import eventually
 
 
 @pytest.fixture(scope="module")

@@ -8,14 +8,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 
-import mysql_group
 import pytest
-from group_cluster import run
-from keyring_help import with_keyring
-from mysql_group import ROOT, THREE, Server
-from platform_help import free_ports
-from purge_help import execute_here, make_members, names, purge, write_files
-from waiting import eventually
 
 from steps.backups.purging.survey import survey
 from steps.clients.mysql.binlog.stream import SourceLost, follow
@@ -23,6 +16,13 @@ from steps.clients.mysql.connection import query
 from steps.cluster.client import Kube
 from steps.core.errors import StepError
 from steps.orchestration.inspection.examine import examine
+from tests.help.backups.purge import execute_here, make_members, names, purge, write_files
+from tests.help.cluster.group_cluster import run
+from tests.help.local.platform import free_ports
+from tests.help.mysql import group as mysql_group
+from tests.help.mysql.group import ROOT, THREE, Server
+from tests.help.mysql.keyring import with_keyring
+from tests.help.waiting import eventually
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
 INSIDE = "TIPHYS_TEST_MOUNT_NAMESPACE"

@@ -5,13 +5,13 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 import pytest
-from s3_pieces import GeneratedArchive
 
 from steps.backups.binlogs.archive.documents import Fork, Gap, Piece
 from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
 from steps.backups.catalog.listing import read_catalog
 from steps.core.errors import Refused
+from tests.help.s3.pieces import GeneratedArchive
 
 SECOND = timedelta(seconds=1)
 

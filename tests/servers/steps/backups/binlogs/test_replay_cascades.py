@@ -1,9 +1,10 @@
 """Tests that a replay applies the same foreign key actions as the source did."""
 
 import pytest
-from binlog_help import Archived, sql
-from mysql_group import group_as_new
-from recovery_help import recover_into
+
+from tests.help.backups.binlogs import Archived, sql
+from tests.help.backups.recovery import recover_into
+from tests.help.mysql.group import group_as_new
 
 CHANGES = (
     "REPLACE INTO {p} VALUES (1, 1, 9)",

@@ -1,7 +1,7 @@
 """Tests of replaying rows with a stored column that is computed from a TIMESTAMP."""
 
-from binlog_help import sql
-from recovery_help import recover_into
+from tests.help.backups.binlogs import sql
+from tests.help.backups.recovery import recover_into
 
 COLUMNS = {
     "stored": "hour INT AS (HOUR(at)) STORED",

@@ -9,11 +9,6 @@ from dataclasses import replace as replace_fields
 from types import SimpleNamespace
 
 import pytest
-from binlog_help import sql
-from killing import Killed
-from mysql_group import ROOT
-from recovery_help import empty, recover_into
-from replace_help import at, definitions, die, leftovers
 
 from steps.backups.binlogs.impact.partial import narrowed
 from steps.backups.catalog.leases import active_leases
@@ -41,6 +36,11 @@ from steps.runbooks.recover_table.plan import plan_tables
 from steps.runbooks.recover_table.request import Request
 from steps.runbooks.recover_table.step import conclude, redacted_errors
 from steps.runbooks.recover_table.transfer import TemporaryDump, Transfer
+from tests.help.backups.binlogs import sql
+from tests.help.backups.recovery import empty, recover_into
+from tests.help.killing import Killed
+from tests.help.mysql.group import ROOT
+from tests.help.runbooks.replace import at, definitions, die, leftovers
 
 SHOP = (
     "CREATE TABLE app.customers (id INT PRIMARY KEY)",

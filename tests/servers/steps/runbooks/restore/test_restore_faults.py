@@ -9,11 +9,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from killing import Killed
-from mysql_group import MEMBER, ROOT, Server, free_ports
-from platform_help import own_subnet
-from replace_help import die_at
-from sample_dump import SAMPLE_DUMP, SUMS, BreakingSource, assert_restored, phase
 
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.source import FolderSource
@@ -24,6 +19,11 @@ from steps.backups.loading.load import RestoreOutputs, check_empty, restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Credentials, query, session
 from steps.core.errors import Refused, StepError, Temporary
+from tests.help.backups.sample_dump import SAMPLE_DUMP, SUMS, BreakingSource, assert_restored, phase
+from tests.help.killing import Killed
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.group import MEMBER, ROOT, Server, free_ports
+from tests.help.runbooks.replace import die_at
 from tiphys.local.mysql import packages as mysql_packages
 
 GTIDS = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:1-90"

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 
 import pytest
-from sample_dump import SAMPLE_DUMP
 
 from steps.backups.dump_format.layout import INSTANCE, backup_prefix
 from steps.backups.loading import cloning
@@ -15,6 +14,7 @@ from steps.cluster.resource import Cluster
 from steps.core.errors import Refused
 from steps.runbooks.restore import find_backup as module
 from steps.runbooks.restore.find_backup import find_backup
+from tests.help.backups.sample_dump import SAMPLE_DUMP
 
 NAME = "demo-20261121-163000"
 

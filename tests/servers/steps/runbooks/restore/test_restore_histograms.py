@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 
-from mysql_group import ROOT
-
 from steps.backups.binlogs.replay.channel import executed
 from steps.backups.dump_format.histograms import read_histograms
 from steps.backups.dump_format.layout import Histogram, backup_prefix
@@ -16,6 +14,7 @@ from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session
 from steps.cluster.topology import majority_topology, read_views
 from steps.runbooks.backup.step import back_up
+from tests.help.mysql.group import ROOT
 
 
 def test_histograms_come_from_the_primary_and_restore_warns_about_secondaries(group, bucket, capsys) -> None:

@@ -8,10 +8,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from killing import Killed
-from mysql_group import MEMBER, ROOT, Server
-from replace_help import die_at
-from sample_dump import SAMPLE_DUMP, SUMS, edit
 
 from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading import indexes as load_indexes
@@ -19,6 +15,10 @@ from steps.backups.loading.indexes import SplitDefinition, split_definition
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session
+from tests.help.backups.sample_dump import SAMPLE_DUMP, SUMS, edit
+from tests.help.killing import Killed
+from tests.help.mysql.group import MEMBER, ROOT, Server
+from tests.help.runbooks.replace import die_at
 
 TABLES = {
     "plain": (

@@ -8,9 +8,6 @@ import json
 from dataclasses import replace
 
 import pytest
-from book_help import make_book
-from chart_cluster import RESOURCES, certificate, chart_cluster, placement
-from sample_dump import SAMPLE_DUMP
 
 from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.dump_format.layout import backup_prefix
@@ -29,6 +26,9 @@ from steps.runbooks.restore.create_copy import create_copy
 from steps.runbooks.restore.find_backup import find_backup
 from steps.runbooks.restore.step import restore
 from steps.runbooks.verify_backup.prepare import read_manifest, with_manifest
+from tests.help.backups.sample_dump import SAMPLE_DUMP
+from tests.help.cluster.chart_cluster import RESOURCES, certificate, chart_cluster, placement
+from tests.help.drills.journal import make_book
 
 PLAIN, ENCRYPTED = "shop-20261121-163000", "shop-20261121-163001"
 KEY = {"TIPHYS_BACKUP_KEY": base64.b64encode(bytes(32)).decode()}

@@ -8,9 +8,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from backup_server import alone
-from mysql_group import ROOT, Server
-from recovery_help import SECOND_ADDRESS
 
 from steps.backups.comparison.definitions import compare_definitions
 from steps.backups.comparison.inventory import compare_accounts
@@ -26,6 +23,9 @@ from steps.clients.mysql.connection import query, quoted, session
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError
 from steps.runbooks.backup.step import back_up
+from tests.help.backups.recovery import SECOND_ADDRESS
+from tests.help.backups.server import alone
+from tests.help.mysql.group import ROOT, Server
 
 ADDRESS = SECOND_ADDRESS
 

@@ -8,12 +8,6 @@ from pathlib import Path
 
 import mysql.connector
 import pytest
-from backup_server import alone, unique_cluster
-from mysql_group import ROOT
-from recovery_help import SECOND_ADDRESS as ADDRESS
-from recovery_help import borrowed
-from replace_help import Killed, at, definitions, die, drop_schemas, leftovers, run
-from sample_dump import SAMPLE_DUMP
 
 from steps.backups.dump_format.coverage import Coverage
 from steps.backups.dump_format.layout import backup_prefix
@@ -24,6 +18,12 @@ from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session
 from steps.core.errors import Refused
 from steps.runbooks.backup.step import back_up
+from tests.help.backups.recovery import SECOND_ADDRESS as ADDRESS
+from tests.help.backups.recovery import borrowed
+from tests.help.backups.sample_dump import SAMPLE_DUMP
+from tests.help.backups.server import alone, unique_cluster
+from tests.help.mysql.group import ROOT
+from tests.help.runbooks.replace import Killed, at, definitions, die, drop_schemas, leftovers, run
 
 CRM = (
     "CREATE SCHEMA crm",

@@ -8,12 +8,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from killing import Killed
-from mysql_group import MEMBER, ROOT, Server
-from replace_help import die_at
-from sample_dump import SAMPLE_DUMP, SUMS, flip, restore, sums, with_library, with_manifest
-from sample_dump import dump as dump  # Imported as a pytest fixture.
-from soak import soak_but
 
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.source import FolderSource
@@ -28,6 +22,12 @@ from steps.clients.mysql.connection import query, session
 from steps.cluster.restores.scope import Scope, read_existing_objects
 from steps.cluster.restores.state import ROLLED_BACK
 from steps.core.errors import BadParameters, Refused, StepError
+from tests.help.backups.sample_dump import SAMPLE_DUMP, SUMS, flip, restore, sums, with_library, with_manifest
+from tests.help.backups.sample_dump import dump as dump  # Imported as a pytest fixture.
+from tests.help.killing import Killed
+from tests.help.mysql.group import MEMBER, ROOT, Server
+from tests.help.runbooks.replace import die_at
+from tests.help.soak import soak_but
 
 CODE, ORDERS, CUSTOMER = ("shop", "code"), ("shop", "orders"), ("shop", "customer")
 

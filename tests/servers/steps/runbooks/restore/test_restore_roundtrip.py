@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from mysql_group import MEMBER, ROOT, Server
 
 from steps.backups.catalog.listing import find_backup
 from steps.backups.dump_format.server_schema import Selection
@@ -16,6 +15,7 @@ from steps.clients.mysql.connection import query, quoted, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.topology import majority_topology, read_views
 from steps.runbooks.backup.step import back_up
+from tests.help.mysql.group import MEMBER, ROOT, Server
 
 ODD = "odd `n@me`.tsv%20ü漢"
 

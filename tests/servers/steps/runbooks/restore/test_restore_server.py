@@ -12,9 +12,16 @@ from typing import Any
 
 import pytest
 import zstandard
-from killing import Killed
-from mysql_group import MEMBER, ROOT, Server
-from sample_dump import (
+
+from steps.backups.catalog.manifest import Manifest
+from steps.backups.loading import rows as load_rows
+from steps.backups.loading.chunk_stream import DamagedChunk
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, session
+from steps.cluster.restores.state import DAMAGED
+from steps.core.errors import Refused, StepError
+from steps.runbooks.restore.step import restore_from
+from tests.help.backups.sample_dump import (
     SAMPLE_DUMP,
     SUMS,
     BreakingSource,
@@ -25,17 +32,10 @@ from sample_dump import (
     with_library,
     with_manifest,
 )
-from sample_dump import dump as dump  # Imported as a pytest fixture.
-from waiting import eventually
-
-from steps.backups.catalog.manifest import Manifest
-from steps.backups.loading import rows as load_rows
-from steps.backups.loading.chunk_stream import DamagedChunk
-from steps.backups.loading.rows import Target
-from steps.clients.mysql.connection import query, session
-from steps.cluster.restores.state import DAMAGED
-from steps.core.errors import Refused, StepError
-from steps.runbooks.restore.step import restore_from
+from tests.help.backups.sample_dump import dump as dump  # Imported as a pytest fixture.
+from tests.help.killing import Killed
+from tests.help.mysql.group import MEMBER, ROOT, Server
+from tests.help.waiting import eventually
 
 
 @pytest.fixture

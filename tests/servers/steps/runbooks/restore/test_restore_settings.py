@@ -6,11 +6,6 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
-from backup_server import test_address
-from binlog_help import Archived, sql
-from mysql_group import ROOT, as_new, mysql_group
-from recovery_help import borrowed, reset
-from waiting import eventually
 
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import read_plan
@@ -30,6 +25,11 @@ from steps.cluster.spec.innodbcluster import new_password
 from steps.core.errors import Refused, StepError, Temporary
 from steps.runbooks.backup import step
 from steps.runbooks.restore import live_source
+from tests.help.backups.binlogs import Archived, sql
+from tests.help.backups.recovery import borrowed, reset
+from tests.help.backups.server import test_address
+from tests.help.mysql.group import ROOT, as_new, mysql_group
+from tests.help.waiting import eventually
 from tiphys.local.innodbcluster.accounts import generated_password
 
 WIDE = f"CREATE TABLE bank.wide (id INT PRIMARY KEY, {', '.join(f'c{n} BINARY(250)' for n in range(40))})"
@@ -284,7 +284,7 @@ def test_the_scheduler_stays_off_if_the_server_restarts_during_a_recovery(bank, 
 
 @pytest.mark.soak
 def test_secondaries_stay_in_group_if_source_had_lenient_settings(bank, tmp_path, monkeypatch):
-    monkeypatch.setattr("mysql_group.GROUP", "8a94f357-aab4-11df-86ab-c80aa9420001")
+    monkeypatch.setattr("tests.help.mysql.group.GROUP", "8a94f357-aab4-11df-86ab-c80aa9420001")
     bank.back_up()
     bank.commit("SET GLOBAL log_bin_trust_function_creators = ON", FUNCTION, "SET innodb_strict_mode = OFF", WIDE)
     with mysql_group(tmp_path, [test_address(96, 64), test_address(96, 65)]) as (primary, secondary):

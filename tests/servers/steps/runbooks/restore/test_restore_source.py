@@ -6,7 +6,6 @@ import time
 from typing import Any
 
 import pytest
-from sample_dump import SAMPLE_DUMP
 
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.source import S3Source, read_all
@@ -14,6 +13,7 @@ from steps.clients.s3 import retry
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.download import ObjectStream
 from steps.core.errors import StepError, Temporary
+from tests.help.backups.sample_dump import SAMPLE_DUMP
 
 
 def test_dump_in_s3_has_the_same_content_as_the_folder(moto_bucket: Bucket) -> None:

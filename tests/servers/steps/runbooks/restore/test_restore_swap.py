@@ -11,9 +11,17 @@ from typing import Any
 
 import mysql.connector
 import pytest
-from mysql_group import ROOT, Server
-from recovery_help import SECOND_ADDRESS
-from replace_help import (
+
+from steps.backups.dump_format.source import FolderSource
+from steps.backups.loading.load import RestoreOutputs, restore_from
+from steps.backups.loading.rows import Target
+from steps.backups.swap import old_snapshots, short_locks
+from steps.clients.mysql.connection import query, session
+from steps.clients.s3.bucket import Bucket
+from steps.core.errors import Refused, StepError, Temporary
+from tests.help.backups.recovery import SECOND_ADDRESS
+from tests.help.mysql.group import ROOT, Server
+from tests.help.runbooks.replace import (
     Killed,
     at,
     backup_of,
@@ -25,14 +33,6 @@ from replace_help import (
     run,
     user_schemas,
 )
-
-from steps.backups.dump_format.source import FolderSource
-from steps.backups.loading.load import RestoreOutputs, restore_from
-from steps.backups.loading.rows import Target
-from steps.backups.swap import old_snapshots, short_locks
-from steps.clients.mysql.connection import query, session
-from steps.clients.s3.bucket import Bucket
-from steps.core.errors import Refused, StepError, Temporary
 
 ADDRESS = SECOND_ADDRESS
 LONG = "é" * 4 + "x" * 60

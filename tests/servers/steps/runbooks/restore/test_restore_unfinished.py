@@ -7,11 +7,6 @@ import shlex
 from datetime import UTC, datetime
 
 import pytest
-from apiserver_help import object_of
-from backup_server import wait_for_a_free_name
-from binlog_help import sql
-from mysql_group import MEMBER, ROOT
-from replace_help import Killed, at, die
 
 from steps.backups.catalog.leases import active_leases
 from steps.backups.loading import stored_request as restore_request
@@ -26,6 +21,11 @@ from steps.runbooks.deploy_cluster.step import create_or_update
 from steps.runbooks.restore import step as restore_step
 from steps.runbooks.restore.find_backup import find_backup
 from steps.runbooks.restore.step import restore
+from tests.help.backups.binlogs import sql
+from tests.help.backups.server import wait_for_a_free_name
+from tests.help.local.apiserver import object_of
+from tests.help.mysql.group import MEMBER, ROOT
+from tests.help.runbooks.replace import Killed, at, die
 
 LOAD, SWAP, AFTER_SWAP = "^LOAD DATA", "^LOCK TABLES", "^UNLOCK TABLES"
 

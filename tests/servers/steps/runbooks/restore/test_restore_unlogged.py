@@ -6,12 +6,6 @@ A member that has missed rows must leave the group.
 import itertools
 
 import pytest
-from killing import Killed
-from mysql_group import MEMBER, ROOT, mysql_group
-from platform_help import own_subnet
-from replace_help import die
-from sample_dump import SAMPLE_DUMP, assert_restored
-from waiting import eventually
 
 from steps.backups.binlogs.replay.channel import executed
 from steps.backups.dump_format.source import FolderSource
@@ -19,6 +13,12 @@ from steps.backups.loading import unlogged
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session
+from tests.help.backups.sample_dump import SAMPLE_DUMP, assert_restored
+from tests.help.killing import Killed
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.group import MEMBER, ROOT, mysql_group
+from tests.help.runbooks.replace import die
+from tests.help.waiting import eventually
 
 # A restore checks for other servers before the load, before the first chunk, and before committing that chunk.
 CHECKS_UNTIL_FIRST_COMMIT = 3

@@ -12,11 +12,6 @@ from typing import Any
 
 import mysql.connector
 import pytest
-from backup_server import test_address
-from mysql_group import ROOT, Server, mysql_group
-from replace_help import at, backup_of, definitions, drop_schemas, leftovers, run
-from soak import soak_but
-from waiting import eventually
 
 from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading.load import RestoreOutputs, restore_from
@@ -24,6 +19,11 @@ from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import Temporary
+from tests.help.backups.server import test_address
+from tests.help.mysql.group import ROOT, Server, mysql_group
+from tests.help.runbooks.replace import at, backup_of, definitions, drop_schemas, leftovers, run
+from tests.help.soak import soak_but
+from tests.help.waiting import eventually
 
 ROWS = 20_000
 SHOP = (

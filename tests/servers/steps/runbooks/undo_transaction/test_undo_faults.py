@@ -9,12 +9,6 @@ from contextlib import contextmanager
 
 import mysql.connector
 import pytest
-from binlog_help import Archived, purge, sql
-from mysql_group import ROOT, THREE, mysql_group
-from reap_help import kube as kube  # Imported as a pytest fixture.
-from recovery_help import recover_into
-from undo_help import live_cluster, run_undo, start_undo, work_tables
-from waiting import eventually
 
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
@@ -23,6 +17,12 @@ from steps.core.errors import Incomplete, Refused, Temporary
 from steps.runbooks.undo_transaction import step
 from steps.runbooks.undo_transaction.run import undo
 from steps.runbooks.undo_transaction.server import Server
+from tests.help.backups.binlogs import Archived, purge, sql
+from tests.help.backups.recovery import recover_into
+from tests.help.mysql.group import ROOT, THREE, mysql_group
+from tests.help.runbooks.reap import kube as kube  # Imported as a pytest fixture.
+from tests.help.runbooks.undo import live_cluster, run_undo, start_undo, work_tables
+from tests.help.waiting import eventually
 
 pytestmark = pytest.mark.soak
 PARENTS = 600

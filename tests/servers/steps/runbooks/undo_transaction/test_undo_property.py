@@ -12,13 +12,13 @@ import mysql.connector
 import pytest
 from hypothesis import HealthCheck, Phase, given, seed, settings
 from hypothesis import strategies as st
-from mysql_group import ROOT
-from random_tables import Column, Kind, Table, numbered, quoted, table
-from undo_help import run_undo
 
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
+from tests.help.mysql.group import ROOT
+from tests.help.mysql.random_tables import Column, Kind, Table, numbered, quoted, table
+from tests.help.runbooks.undo import run_undo
 
 SESSION = "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', timestamp = 1700000000"
 COLLATIONS = "SELECT character_set_name, collation_name FROM information_schema.collations WHERE id <> 63 ORDER BY id"

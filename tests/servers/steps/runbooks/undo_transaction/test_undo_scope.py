@@ -3,12 +3,12 @@
 import json
 
 import pytest
-from binlog_help import sql
-from undo_cases import CASES, ITEMS, family
-from undo_help import commit, logs_cascades, run_undo, state
 
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.name_pattern import PATTERNS, split_patterns
+from tests.help.backups.binlogs import sql
+from tests.help.runbooks.undo import commit, logs_cascades, run_undo, state
+from tests.help.runbooks.undo_cases import CASES, ITEMS, family
 
 soak = pytest.mark.soak
 PRICES = (

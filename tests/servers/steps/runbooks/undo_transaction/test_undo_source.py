@@ -4,15 +4,15 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
-from binlog_help import purge, sql
-from mysql_group import ROOT
-from undo_cases import ITEMS
-from undo_help import run_undo
 
 from steps.backups.binlogs.archive.documents import Fork
 from steps.backups.binlogs.archive.layout import Archive
 from steps.core.errors import Temporary
 from steps.runbooks.undo_transaction.source import Log
+from tests.help.backups.binlogs import purge, sql
+from tests.help.mysql.group import ROOT
+from tests.help.runbooks.undo import run_undo
+from tests.help.runbooks.undo_cases import ITEMS
 
 
 def delete_rows(source):

@@ -8,11 +8,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
-from backup_server import test_address
-from binlog_help import Archived, purge, sql
-from mysql_group import GROUP, ROOT, SETTINGS, mysql_group
-from undo_cases import CASES, ITEMS, family, typed
-from undo_help import commit, logs_cascades, run_undo, state, work_tables
 
 from steps.backups.binlogs.archive.documents import Fork
 from steps.backups.binlogs.archive.layout import Archive
@@ -22,6 +17,11 @@ from steps.cluster.work_tables import remove_leftovers
 from steps.core.errors import Temporary
 from steps.runbooks.undo_transaction.report import write_reports
 from steps.runbooks.undo_transaction.server import Server
+from tests.help.backups.binlogs import Archived, purge, sql
+from tests.help.backups.server import test_address
+from tests.help.mysql.group import GROUP, ROOT, SETTINGS, mysql_group
+from tests.help.runbooks.undo import commit, logs_cascades, run_undo, state, work_tables
+from tests.help.runbooks.undo_cases import CASES, ITEMS, family, typed
 
 soak = pytest.mark.soak
 
@@ -230,7 +230,7 @@ def test_cascades_are_undone_if_logged_and_refused_otherwise(source, action, mis
 
 @soak
 def test_native_foreign_keys_refuse_cascades_but_not_other_changes(archive_bucket, tmp_path_factory, monkeypatch):
-    monkeypatch.setattr("mysql_group.SETTINGS", f"{SETTINGS}loose_innodb_native_foreign_keys=ON\n")
+    monkeypatch.setattr("tests.help.mysql.group.SETTINGS", f"{SETTINGS}loose_innodb_native_foreign_keys=ON\n")
     with mysql_group(tmp_path_factory.mktemp("native"), [test_address(96, 87)]) as servers:
         if not sql(servers[0], "SHOW VARIABLES LIKE 'innodb_native_foreign_keys'"):
             pytest.skip("innodb_native_foreign_keys needs MySQL 9.6")

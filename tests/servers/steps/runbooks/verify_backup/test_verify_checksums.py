@@ -1,7 +1,6 @@
 """Checksums on a real server distinguish rows that a weaker checksum would treat as equal."""
 
 import pytest
-from mysql_group import MEMBER, ROOT
 
 from steps.backups.comparison.checksums import UnhashableRow, checksum_snapshot, read_checksum
 from steps.backups.comparison.inventory import ObjectName, read_inventory, read_versions
@@ -10,6 +9,7 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dumping.snapshot import take_snapshot
 from steps.clients.mysql.connection import query, session
 from steps.core.rate_limit import RateLimiter
+from tests.help.mysql.group import MEMBER, ROOT
 
 TABLE = ObjectName("table", "sums", "t")
 CASES = {

@@ -15,7 +15,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from mysql_group import MEMBER, ROOT, Server
 
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.layout import backup_prefix
@@ -34,6 +33,7 @@ from steps.runbooks.verify_backup.objects import check_objects
 from steps.runbooks.verify_backup.prepare import moment_of, read_manifest, with_manifest
 from steps.runbooks.verify_backup.queries import run_queries
 from steps.runbooks.verify_backup.report import late_report, read_result
+from tests.help.mysql.group import MEMBER, ROOT, Server
 
 ADDRESS = MEMBER
 SCHEMA = "shop @1"

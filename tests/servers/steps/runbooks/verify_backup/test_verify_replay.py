@@ -3,12 +3,12 @@
 from datetime import UTC, datetime
 
 import pytest
-from binlog_help import Archived, purge, sql
-from mysql_group import ROOT, as_new
 
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.loading.rows import Target
 from steps.runbooks.verify_backup import replay
+from tests.help.backups.binlogs import Archived, purge, sql
+from tests.help.mysql.group import ROOT, as_new
 
 TABLE = ("CREATE SCHEMA shop", "CREATE TABLE shop.t (id INT PRIMARY KEY)")
 

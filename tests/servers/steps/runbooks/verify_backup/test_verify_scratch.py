@@ -6,9 +6,6 @@ import threading
 from collections.abc import Iterator
 
 import pytest
-from apiserver_help import ApiServer
-from book_help import make_book
-from scratch_help import NAMESPACE, claim, order, workflow
 
 from steps.backups.scratch import cluster as verify_scratch
 from steps.backups.scratch.cluster import LABEL, create_or_resume, orphans, remove, scratch_cluster, scratch_name
@@ -22,6 +19,9 @@ from steps.core.errors import Refused, Temporary
 from steps.core.parameters import CLUSTER_NAME
 from steps.runbooks.reap import step as reaping
 from steps.runbooks.reap.step import reap
+from tests.help.backups.scratch import NAMESPACE, claim, order, workflow
+from tests.help.drills.journal import make_book
+from tests.help.local.apiserver import ApiServer
 
 
 @pytest.fixture

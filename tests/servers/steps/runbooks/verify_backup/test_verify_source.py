@@ -7,10 +7,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
-from binlog_help import Archived, sql
-from mysql_group import REPLICATION, ROOT
-from recovery_help import borrowed
-from waiting import eventually
 
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.dump_format.layout import backup_prefix
@@ -25,6 +21,10 @@ from steps.core.rate_limit import RateLimiter
 from steps.runbooks.verify_backup import compare, source
 from steps.runbooks.verify_backup.compare import CompareOptions
 from steps.runbooks.verify_backup.replay import check_archive
+from tests.help.backups.binlogs import Archived, sql
+from tests.help.backups.recovery import borrowed
+from tests.help.mysql.group import REPLICATION, ROOT
+from tests.help.waiting import eventually
 
 NUMBERS = "(WITH RECURSIVE r AS (SELECT 1 n UNION ALL SELECT n + 1 FROM r WHERE n < 500) SELECT n FROM r) numbers"
 BEFORE_BACKUP = (

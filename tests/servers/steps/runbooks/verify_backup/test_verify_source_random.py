@@ -8,13 +8,6 @@ import random
 import re
 
 import pytest
-from backup_server import lone_server, test_address
-from binlog_help import Archived, sql
-from mysql_group import MEMBER, REPLICATION, ROOT
-from random_schema_setup import REGRESSIONS, SEED, clear
-from random_schemas import RandomSchema
-from random_table_setup import LAX, SCHEMAS, create_tables, random_tables
-from random_tables import numbered
 
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.comparison import checksums
@@ -25,6 +18,13 @@ from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session
 from steps.runbooks.verify_backup.compare import CompareOptions
 from steps.runbooks.verify_backup.replay import check_archive
+from tests.help.backups.binlogs import Archived, sql
+from tests.help.backups.server import lone_server, test_address
+from tests.help.mysql.group import MEMBER, REPLICATION, ROOT
+from tests.help.mysql.random_schema_setup import REGRESSIONS, SEED, clear
+from tests.help.mysql.random_schemas import RandomSchema
+from tests.help.mysql.random_table_setup import LAX, SCHEMAS, create_tables, random_tables
+from tests.help.mysql.random_tables import numbered
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
 SETTINGS = "SET GLOBAL partial_revokes = ON, GLOBAL log_bin_trust_function_creators = ON"

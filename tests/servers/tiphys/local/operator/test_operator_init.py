@@ -7,13 +7,13 @@ from contextlib import closing
 from typing import Any
 
 import pytest
-from mysql_group import MEMBER, ROOT, Server
-from s3_faults import Proxy, bucket_of
-from s3_faults import Server as S3Server
-from sample_dump import SAMPLE_DUMP
 
 from steps.clients.mysql.connection import query, session
 from steps.core.errors import Refused, StepError
+from tests.help.backups.sample_dump import SAMPLE_DUMP
+from tests.help.mysql.group import MEMBER, ROOT, Server
+from tests.help.s3.faults import Proxy, bucket_of
+from tests.help.s3.faults import Server as S3Server
 from tiphys.local.containers import init_db
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.backup_spec import InitSpec, S3Location

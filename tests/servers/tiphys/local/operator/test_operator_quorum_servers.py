@@ -9,15 +9,15 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from mysql_group import REPLICATION, ROOT, mysql_group
-from operator_help import member
-from platform_help import own_subnet
-from stuck_group import join_and_die
-from waiting import eventually
 
 from steps.clients.mysql.connection import query
 from steps.cluster.health import read_outage
 from steps.cluster.topology import majority_topology, read_views
+from tests.help.local.operator import member
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.group import REPLICATION, ROOT, mysql_group
+from tests.help.mysql.stuck_group import join_and_die
+from tests.help.waiting import eventually
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.sql import SqlError
 from tiphys.local.operator import group, quorum

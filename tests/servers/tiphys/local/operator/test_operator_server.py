@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 import pytest
-from platform_help import own_subnet
-from waiting import eventually
 
+from tests.help.local.platform import own_subnet
+from tests.help.waiting import eventually
 from tiphys.local.containers.init_db import finish_clone
 from tiphys.local.containers.initmysql import prepare
 from tiphys.local.containers.mycnf import Identity, compose

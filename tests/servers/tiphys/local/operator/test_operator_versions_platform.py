@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from apiserver_help import ApiServer
-from operator_help import cluster
-
+from tests.help.local.apiserver import ApiServer
+from tests.help.local.operator import cluster
 from tiphys.local.api.client import Kube
 from tiphys.local.innodbcluster.spec import parse
 from tiphys.local.operator import objects

@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 import zstandard
-from sample_dump import SAMPLE_DUMP
 
 from steps.backups.dump_format import layout
 from steps.backups.dump_format.ddl_reader import create_table, statements, table_shape
@@ -24,6 +23,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.topology import Member, Topology, View
 from steps.core.errors import Temporary
 from steps.core.log import Progress
+from tests.help.backups.sample_dump import SAMPLE_DUMP
 
 
 def texts(sql: str) -> list[str]:

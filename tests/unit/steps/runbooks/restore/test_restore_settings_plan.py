@@ -3,7 +3,6 @@
 from dataclasses import replace
 
 import pytest
-from sample_dump import SAMPLE_DUMP
 
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.source import FolderSource
@@ -16,6 +15,7 @@ from steps.backups.loading.settings_plan import (
 )
 from steps.cluster.spec.innodbcluster import my_cnf
 from steps.core.errors import Refused
+from tests.help.backups.sample_dump import SAMPLE_DUMP
 
 
 def plan(plugins=None, **variables):

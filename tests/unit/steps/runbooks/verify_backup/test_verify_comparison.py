@@ -5,7 +5,6 @@ from itertools import pairwise
 from xml.etree import ElementTree
 
 import pytest
-from verify_results import ORDER, judged
 
 from steps.backups.comparison.checksums import Checksum, TableChecksums
 from steps.backups.dump_format.columns import Column
@@ -18,6 +17,7 @@ from steps.runbooks.verify_backup import page
 from steps.runbooks.verify_backup.differences import describe_rows
 from steps.runbooks.verify_backup.prepare import check_comparison
 from steps.runbooks.verify_backup.report import publish
+from tests.help.runbooks.verify_results import ORDER, judged
 from workflows.verify_backup import build
 
 COMPARING = dataclasses.replace(ORDER, binlogs=True, compare="source")

@@ -9,7 +9,6 @@ from typing import Any
 from xml.etree import ElementTree
 
 import pytest
-from verify_results import ALL, CHECKS, OBJECTS, ORDER, RESTORATION, SCRATCH, TABLES, judged
 
 from steps.backups.scratch.records import (
     Damage,
@@ -26,6 +25,7 @@ from steps.core.report.text import format_bytes, format_duration
 from steps.runbooks.verify_backup import page as verify_page
 from steps.runbooks.verify_backup.report import summary
 from steps.runbooks.verify_backup.verdict import judge
+from tests.help.runbooks.verify_results import ALL, CHECKS, OBJECTS, ORDER, RESTORATION, SCRATCH, TABLES, judged
 
 
 def with_table(**changed: Any) -> DataResult:

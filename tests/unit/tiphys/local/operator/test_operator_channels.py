@@ -1,7 +1,6 @@
 """The local operator refuses servers with unknown replication channels, as Oracle's operator was observed to do."""
 
-from operator_help import member, outside
-
+from tests.help.local.operator import member, outside
 from tiphys.local.operator.channels import ChannelRefusals
 
 CLEAN, WITH_CHANNEL = member(0, outside(0)), member(0, outside(0, channels=("tiphys_recovery",)))

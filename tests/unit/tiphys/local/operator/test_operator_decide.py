@@ -6,8 +6,8 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from operator_help import address, going, inside, member, outside, peers, uuid
 
+from tests.help.local.operator import address, going, inside, member, outside, peers, uuid
 from tiphys.local.innodbcluster.metadata import ClusterMetadata, Instance, RouterInstance, router_id
 from tiphys.local.operator.abandoned_pods import AbandonedPods
 from tiphys.local.operator.decide import (

@@ -6,8 +6,8 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from operator_help import inside, member, outside, peers
 
+from tests.help.local.operator import inside, member, outside, peers
 from tiphys.local.operator.diagnose import diagnose
 from tiphys.local.operator.group_monitor import GroupMonitor
 from tiphys.local.operator.member import Member

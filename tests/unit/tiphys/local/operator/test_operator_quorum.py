@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from mysql_group import Server
-from operator_help import going, inside, member, outside, peers
 
+from tests.help.local.operator import going, inside, member, outside, peers
+from tests.help.mysql.group import Server
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.sql import SqlError
 from tiphys.local.operator import group, quorum, rejoin

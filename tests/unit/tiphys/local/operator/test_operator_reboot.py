@@ -5,8 +5,8 @@ from __future__ import annotations
 import itertools
 
 import pytest
-from operator_help import address, gtids, inside, member, outside, peers, uuid
 
+from tests.help.local.operator import address, gtids, inside, member, outside, peers, uuid
 from tiphys.local.innodbcluster.metadata import ClusterMetadata, Instance
 from tiphys.local.operator.member import Member
 from tiphys.local.operator.reboot import (

@@ -5,8 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from operator_help import address, inside, member, peers, uuid
-
+from tests.help.local.operator import address, inside, member, peers, uuid
 from tiphys.local.innodbcluster.metadata import ClusterMetadata, Instance
 from tiphys.local.operator.diagnose import Diagnosis, diagnose
 from tiphys.local.operator.member import Member

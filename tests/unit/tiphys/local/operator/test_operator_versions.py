@@ -7,8 +7,8 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from operator_help import cluster
 
+from tests.help.local.operator import cluster
 from tiphys.local.containers import images
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.spec import InvalidSpec, parse
