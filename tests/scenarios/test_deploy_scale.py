@@ -8,15 +8,16 @@ import subprocess
 from typing import Any
 
 import pytest
-from cluster_health import topology, wait_until_healthy
-from operator_changes import Changes, recorded
-from platform_run import Finished, Platform
 
 from steps.clients.kube.pods import is_ready
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.health.storage import DISK_HIGH
 from steps.core.errors import StepError
+from tests.help.programs.needed_programs import require
+from tests.scenarios.cluster_health import topology, wait_until_healthy
+from tests.scenarios.operator_changes import Changes, recorded
+from tests.scenarios.platform_run import Finished, Platform
 
 
 def run_sql(platform: Platform, cluster: str, host: str, port: int, sql: str) -> list[Any]:
@@ -181,8 +182,6 @@ def test_removing_the_last_router_is_refused(platform: Platform, demo: str) -> N
 
 
 def test_kubectl_shows_the_cluster_status(platform: Platform, demo: str) -> None:
-    if not shutil.which("kubectl"):
-        pytest.skip("no kubectl on PATH")
-    command = ["kubectl", "get", "innodbcluster", demo, "-o", "json"]
+    command = [require("kubectl"), "get", "innodbcluster", demo, "-o", "json"]
     result = subprocess.run(command, capture_output=True, text=True, env=platform.environment, timeout=30)
     assert json.loads(result.stdout)["status"]["cluster"]["onlineInstances"] == 3

@@ -1,0 +1,123 @@
+"""Tests of mysql-tls-verify in the steps that create clusters, use another account or check several clusters."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from steps.backups.scratch.cluster import create_or_resume
+from steps.clients.mysql.connection import SERVER_PORT, session
+from steps.clients.mysql.tls import SETTING, VARIABLE
+from steps.cluster.client import Kube
+from steps.cluster.credentials import root_credentials
+from steps.cluster.operator.accounts import account_for
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.core.errors import Refused, StepError
+from steps.runbooks.archive_binlogs.account import create_account
+from steps.runbooks.check_all_clusters.step import check_all_clusters
+from steps.runbooks.deploy_cluster.step import create_or_update
+from steps.runbooks.incident_report.step import incident_report
+from tests.help.backups.scratch import order
+from tests.help.drills.journal import make_book
+from tests.help.mysql.group import Server
+from tests.help.mysql.tls import Present, cipher, credentials_for, issued
+from tests.help.mysql.tls import present as present  # Imported as a pytest fixture.
+from workflows.building.containers import container
+
+pytestmark = pytest.mark.usefixtures("present")
+
+
+def test_steps_get_the_setting_from_the_config_map() -> None:
+    (variable,) = (each for each in container(check_all_clusters).env if each.name == VARIABLE)
+    source = variable.value_from.config_map_key_ref
+    assert (source.name, source.key, source.optional) == ("tiphys-settings", "mysql-tls-verify", True)
+
+
+def test_archiver_account_verifies_the_server(server: Server, kube: Kube, present: Present) -> None:
+    present(issued())
+    account = account_for(credentials_for(kube), "uid")
+    with session(server.address, SERVER_PORT, credentials_for(kube)) as connection:
+        create_account(connection, account)
+    assert cipher(server, account)
+    present(issued(subject="other"))
+    with pytest.raises(Refused, match="cannot be verified"):
+        cipher(server, account)
+
+
+def test_self_signed_cluster_is_not_created(kube: Kube) -> None:
+    with pytest.raises(Refused, match="self-signed"):
+        create_or_update(kube, "new", ClusterRequest(1, 0))
+    assert kube.find("innodbclusters", "new") is None and kube.find("secrets", "new-root") is None
+
+
+def test_scratch_cluster_is_created_with_a_ca(kube: Kube) -> None:
+    make_book(kube)
+    cluster = create_or_resume(kube, order(workflow="verify-1"), "verify-1")
+    assert root_credentials(kube, cluster).trust.secret == cluster["spec"]["secretName"]
+
+
+def test_unverifiable_cluster_does_not_stop_the_check_of_the_others(
+    kube: Kube, present: Present, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+    present(issued())
+    cluster = new_cluster("a-first", ClusterRequest(1, 0))
+    cluster["spec"]["secretName"] = "demo-secret"
+    kube.create("innodbclusters", cluster)
+    with pytest.raises(StepError):
+        check_all_clusters.function("tiphys")
+    log = capsys.readouterr().err
+    assert "a-first was not checked" in log and "check-passed" in log
+
+
+@pytest.fixture
+def incident(kube: Kube, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[], dict[str, Any]]:
+    """Return a function that runs incident-report and returns its JSON report."""
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+    kube.patch("innodbclusters", "demo", {"status": {"createTime": "2026-01-01T00:00:00Z"}}, subresource="status")
+
+    def run() -> dict[str, Any]:
+        return json.loads(incident_report.function("tiphys", "demo", "", "1h", 45, "mysql-operator").json.read_text())
+
+    return run
+
+
+def test_incident_report_queries_a_verified_server(present: Present, incident: Callable[[], dict[str, Any]]) -> None:
+    present(issued())
+    report = incident()
+    assert (report["primary"], report["online"]) == ("demo-0", 1) and SETTING not in json.dumps(report)
+
+
+@pytest.mark.parametrize(
+    ("spec", "advice"),
+    [
+        ({}, "the certificate of demo-0 was rejected"),
+        ({"tlsUseSelfSigned": True}, "demo is configured for self-signed certificates"),
+        ({"tlsCASecretName": "absent"}, "Secret absent, which must contain the CA of demo, does not exist"),
+    ],
+    ids=["another CA", "self-signed", "no CA"],
+)
+def test_incident_report_says_that_verification_prevented_its_queries(
+    kube: Kube,
+    present: Present,
+    incident: Callable[[], dict[str, Any]],
+    capsys: pytest.CaptureFixture[str],
+    spec: dict[str, Any],
+    advice: str,
+) -> None:
+    present(issued(subject="other"))
+    kube.patch("innodbclusters", "demo", {"spec": spec})
+    try:
+        report = incident()
+    finally:
+        kube.patch("innodbclusters", "demo", {"spec": dict.fromkeys(spec)})
+    assert report["cause"] == "unknown" and "did not report ONLINE" not in report["summary"]
+    assert SETTING in report["summary"] and "state of the group is unknown" in report["summary"]
+    assert advice in report["advice"] and "once the servers respond" not in report["advice"]
+    assert [member["state"] for member in report["members"]] == ["not verified"]
+    assert "root account could not be read" not in json.dumps(report)
+    assert "election-awaited" not in capsys.readouterr().err

@@ -1,0 +1,304 @@
+"""Tests of `import-sql` with a real group and a real bucket."""
+
+import os
+import shlex
+from types import SimpleNamespace
+
+import mysql.connector
+import pytest
+
+from steps.backups.encryption import Key, Keyring
+from steps.backups.loading.rows import Target
+from steps.backups.loading.unfinished import read_unfinished
+from steps.backups.swap import replace as swap
+from steps.backups.swap.rename import Swap
+from steps.clients.mysql.connection import query, session
+from steps.cluster.resource import Cluster
+from steps.core.errors import Refused, StepError, Temporary
+from steps.runbooks.import_sql import indexes, load, rows, statements
+from steps.runbooks.import_sql.reading import programs
+from steps.runbooks.import_sql.reading.decoding import decoded
+from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
+from steps.runbooks.restore.abandon import abandon_restores
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.group import ROOT, mysql_group
+from tests.help.runbooks.import_sql import DUMP_OPTIONS, SHOP, contents, import_text, run_client
+from tests.help.waiting import eventually
+
+TABLE = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n INT);\n"
+
+
+class Killed(BaseException):
+    """Ends an import at a chosen point."""
+
+
+@pytest.fixture
+def sql(group):
+    """Runs statements on the primary. Afterwards, checks that no import has left a staging schema or an account."""
+    with session(group[0].address, 3306, ROOT) as connection:
+        yield lambda text: query(connection, text)
+        schemas = [name for (name,) in query(connection, "SHOW DATABASES")]
+        for name in schemas:
+            if name.startswith("shop"):
+                query(connection, f"DROP DATABASE {name}")
+        assert not [name for name in schemas if name.startswith("tiphys_")]
+        assert not query(connection, "SELECT 1 FROM mysql.user WHERE user LIKE 'tiphys%import'")
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        ("--databases", "shop"),
+        pytest.param(("--all-databases",), marks=pytest.mark.soak),
+        pytest.param(
+            ("--set-gtid-purged=OFF", "--skip-extended-insert", "--hex-blob", "-B", "shop"), marks=pytest.mark.soak
+        ),
+    ],
+)
+def test_mysqldump_output_reaches_all_members_and_replaces_on_request(group, bucket, sql, options):
+    host = group[0].address
+    run_client("mysql", host, input=SHOP.encode())
+    source, dump = contents(host, "shop"), run_client("mysqldump", host, *DUMP_OPTIONS, *options)
+    sql("DROP DATABASE shop")
+
+    result = import_text(bucket, group, dump)
+
+    assert (result.missing, result.aside) == ([], [])
+    assert [contents(server.address, "shop") for server in group] == [source] * 3
+    assert dict(sql("SELECT event_name, status FROM information_schema.events")) == {
+        "tidy": "ENABLED",
+        "paused": "DISABLED",
+    }
+    sql("UPDATE shop.audit SET note = 'newer'")
+    with pytest.raises(Refused, match=r"already has shop\.a"):
+        import_text(bucket, group, dump)
+
+    result = import_text(bucket, group, dump, replace=True)
+
+    assert not result.missing and contents(group[2].address, "shop") == source
+    assert sql(f"SELECT DISTINCT note FROM {result.aside[0]}.audit") == [("newer",)]
+
+
+def test_other_objects_of_an_existing_schema_are_kept(group, bucket, sql):
+    run_client("mysql", group[0].address, input=SHOP.encode())
+    before = contents(group[0].address, "shop")
+    text = """CREATE TABLE shop.child (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES types (id));
+        INSERT INTO shop.child VALUES (5); create view joined as select id from child join shop.types using (id);"""
+
+    assert import_text(bucket, group, text, schema="shop", dry_run=True).found.objects
+    assert contents(group[0].address, "shop") == before
+    result = import_text(bucket, group, text, schema="shop")
+
+    after = contents(group[0].address, "shop")
+    assert "REFERENCES `types`" in after.pop("child")[0] and after.pop("joined")[1] == [(5,)]
+    assert after == before and not result.aside
+
+
+def test_rejected_row_changes_nothing_and_is_not_quoted(group, bucket, sql):
+    with pytest.raises(StepError, match=r"line 3 .*Duplicate entry") as raised:
+        import_text(bucket, group, TABLE + "INSERT INTO t VALUES (4711, 1);\n" * 2, schema="shop")
+    assert "4711" not in str(raised.value) and not sql("SHOW DATABASES LIKE 'shop%'")
+
+
+def test_statement_that_misses_the_staging_schema_cannot_change_live_rows(group, bucket, sql, monkeypatch):
+    import_text(bucket, group[:1], TABLE, schema="shop")
+    monkeypatch.setattr(statements, "redirected", lambda action, *_rest: action.sql)
+    with pytest.raises(StepError, match="denied"):
+        import_text(bucket, group, TABLE + "INSERT INTO shop.t VALUES (1, 1);", schema="shop", replace=True)
+    assert not sql("SELECT * FROM shop.t")
+
+
+def test_statement_hidden_after_a_procedure_is_not_run(group, bucket, sql, monkeypatch):
+    import_text(bucket, group[:1], TABLE, schema="shop")
+    monkeypatch.setattr(programs, "has_second_statement", lambda _words: False)
+    with pytest.raises(StepError, match="rejected line 2"):
+        import_text(bucket, group, "DELIMITER $$\nCREATE PROCEDURE p() DO 1; DROP TABLE shop.t$$\n", schema="shop2")
+    assert sql("SHOW TABLES FROM shop") == [("t",)]
+
+
+def test_rows_keep_their_order_if_it_matters(group, bucket, sql, monkeypatch):
+    monkeypatch.setattr(rows, "TRANSACTION_BYTES", 1)
+    numbers = range(1, 41)
+    text = TABLE + "".join(f"INSERT INTO t (n) VALUES ({n});\n" for n in numbers)
+    text += TABLE.replace(" t ", " u ") + "".join(f"INSERT INTO u VALUES ({n}, 0);\n" for n in numbers)
+    text += "".join(f"REPLACE INTO u VALUES (40, {n});\n" for n in numbers)
+    import_text(bucket, group, text, schema="shop")
+    assert sql("SELECT * FROM shop.t ORDER BY 1") == [(n, n) for n in numbers]
+    assert sql("SELECT COUNT(*), SUM(n) FROM shop.u") == [(40, 40)]
+
+
+@pytest.mark.soak
+def test_old_dump_of_two_schemas_is_adapted(group, bucket, sql):
+    text = b"""SET NAMES latin1, sql_mode = ''; START TRANSACTION;
+        CREATE DATABASE shop2 DEFAULT CHARACTER SET utf8; CREATE DATABASE shop; USE shop;
+        CREATE TABLE shop2.late (id INT NOT NULL, name VARCHAR(2)) ENGINE=MyISAM;
+        INSERT INTO shop2.late VALUES (1, '\xe9'), (2, 'too long');
+        ALTER TABLE shop2.late ADD PRIMARY KEY (id);
+        CREATE TABLE keyless (late INT); INSERT INTO keyless VALUES (2), (1);
+        ALTER TABLE keyless ADD CONSTRAINT FOREIGN KEY (late) REFERENCES shop2.late (id);
+        CREATE TABLE gone (id INT PRIMARY KEY);
+        CREATE TRIGGER old BEFORE INSERT ON gone FOR EACH ROW SET NEW.id = 1; DROP TABLE gone;
+        CREATE TRIGGER shop2.named BEFORE INSERT ON shop2.late FOR EACH ROW SET NEW.name = '\xe4';
+        CREATE DEFINER = gone@localhost FUNCTION shop2.f() RETURNS INT RETURN 1;
+        CREATE VIEW v AS SELECT CONCAT(name, '\xfc'), shop2.f() FROM shop2.late JOIN keyless ON id = late ORDER BY id;
+        CREATE VIEW broken AS SELECT * FROM absent; COMMIT;"""
+
+    result = import_text(bucket, group, text, invisible_key=True)
+
+    assert sql("SELECT * FROM shop.v") == [("éü", 1), ("toü", 1)]
+    assert "REFERENCES `shop2`.`late`" in sql("SHOW CREATE TABLE shop.keyless")[0][1]
+    assert "utf8mb3" in sql("SHOW CREATE DATABASE shop2")[0][1]
+    assert sql("SELECT action_statement FROM information_schema.triggers WHERE trigger_schema LIKE 'shop%'") == [
+        ("SET NEW.name = 'ä'",)
+    ]
+    assert ["shop.broken" in item for item in result.missing] == [True]
+    assert "1 warning for the rows of shop2.late" in result.notes[0]
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("module", "function"),
+    [(load, "actions"), (rows, "query"), (Swap, "_rename"), (Swap, "_move_old_tables"), (swap, "_finish")],
+)
+def test_killed_import_can_be_repeated(group, bucket, sql, monkeypatch, module, function):
+    def kill(*_arguments):
+        raise Killed
+
+    text = TABLE + "INSERT INTO t VALUES (1, 2); CREATE VIEW v AS SELECT n FROM t;"
+    text += "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.n = 9;"
+    with monkeypatch.context() as patch, pytest.raises(Killed):
+        patch.setattr(module, function, kill)
+        patch.setattr(load, "_discard", kill)
+        import_text(bucket, group, text, schema="shop")
+    import_text(bucket, group, text, schema="shop")
+    sql("INSERT INTO shop.t VALUES (2, 0)")
+    assert sql("SELECT * FROM shop.v") == [(2,), (9,)] and sql("SHOW TABLES IN shop") == [("t",), ("v",)]
+
+
+def test_unfinished_import_names_its_command_and_can_be_abandoned(group, bucket, sql, monkeypatch):
+    def kill(*_arguments):
+        raise Killed
+
+    monkeypatch.setattr(rows, "query", kill)
+    monkeypatch.setattr(load, "_discard", kill)
+    with pytest.raises(Killed):
+        import_text(bucket, group, TABLE + "INSERT INTO t VALUES (1, 2);", schema="`shop #é`", invisible_key=True)
+    target, resource = Target(group[0].address, ROOT), Cluster(metadata={"name": "demo", "namespace": "db"})
+    with target.session() as connection:
+        (unfinished,) = read_unfinished(connection, resource)
+
+    key = unfinished.parameters["file"]
+    pairs = ("cluster=demo", f"file={key}", "schema=`shop #é`", "invisible-key=true")
+    command = ["tiphys", "submit", "import-sql", "-n", "db", *(word for pair in pairs for word in ("-p", pair))]
+    assert f"`{shlex.join(command)}`" in unfinished.advice(resource) and bucket.get(key)
+    assert unfinished.record.scope.schemas == {"shop #é"} and not unfinished.partial_data
+    accounts = "SELECT 1 FROM mysql.user WHERE user LIKE 'tiphys%import'"
+    assert sql(accounts)
+    abandon_restores(SimpleNamespace(cluster=lambda _name: resource), "demo", target, "latest", dry_run=False)
+    assert not sql(accounts)
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(900)
+def test_import_is_repeated_on_the_new_primary_after_a_failover(bucket, tmp_path, monkeypatch):
+    text = TABLE + "".join(f"INSERT INTO t VALUES ({n}, {n});\n" for n in range(1, 101))
+    run = statements.StagingSession.run
+
+    def ask(server, statement):
+        with session(server.address, 3306, ROOT) as connection:
+            return query(connection, statement)
+
+    with mysql_group(tmp_path, [f"{own_subnet(98)}.{number}" for number in (21, 22, 23)]) as (old, *others):
+
+        def run_or_kill(self, action):
+            if action.line == 50:
+                old.kill()
+            return run(self, action)
+
+        with monkeypatch.context() as patch, pytest.raises(Temporary):
+            patch.setattr(rows, "TRANSACTION_BYTES", 1)
+            patch.setattr(statements.StagingSession, "run", run_or_kill)
+            import_text(bucket, [old, *others], text, schema="shop")
+        (new,) = eventually(lambda: [each for each in others if ask(each, "SELECT @@super_read_only") == [(0,)]])
+        assert ask(new, r"SHOW DATABASES LIKE 'tiphys\_%'")
+
+        import_text(bucket, sorted(others, key=lambda each: each is not new), text, schema="shop")
+
+        for server in others:
+            assert ask(server, "SELECT COUNT(*), SUM(n) FROM shop.t") == [(100, 5050)]
+            assert not ask(server, r"SHOW DATABASES LIKE 'tiphys\_%'")
+            assert not ask(server, "SELECT 1 FROM mysql.user WHERE user LIKE 'tiphys%import'")
+
+
+def test_transaction_is_repeated_after_a_deadlock(group, bucket, sql, monkeypatch):
+    redirected, deadlocks = statements.redirected, [mysql.connector.Error(errno=rows.DEADLOCK)]
+
+    def fail_once(action, *rest):
+        if action.line == 2 and deadlocks:
+            raise deadlocks.pop()
+        return redirected(action, *rest)
+
+    monkeypatch.setattr(statements, "redirected", fail_once)
+    import_text(bucket, group, TABLE + "INSERT INTO t VALUES (1, 2);", schema="shop")
+    assert sql("SELECT * FROM shop.t") == [(1, 2)] and not deadlocks
+
+
+def test_binary_data_without_an_introducer_is_not_reported_as_changed(group, bucket, sql):
+    text = b"""SET sql_mode = ''; CREATE TABLE t (id TINYINT PRIMARY KEY, b BLOB); INSERT INTO t VALUES (1, '\xff');
+        CREATE TABLE u (id TINYINT PRIMARY KEY, b BLOB); INSERT INTO u VALUES (999, '\xff'), (1, '\xfe');"""
+    notes = import_text(bucket, group, text, schema="shop").notes
+    assert sql("SELECT HEX(b) FROM shop.t") == [("FF",)] and ["shop.u" in note for note in notes] == [True]
+
+
+def test_routine_keeps_the_collation_that_its_schema_had(group, bucket, sql):
+    text = """CREATE DATABASE shop COLLATE utf8mb4_bin; ALTER DATABASE shop COLLATE latin1_bin;
+        CREATE PROCEDURE shop.p(a TEXT) DO a; ALTER DATABASE shop COLLATE utf8mb4_bin;"""
+    import_text(bucket, group, text)
+    collations = "SELECT database_collation, default_collation_name FROM information_schema.routines"
+    collations += " JOIN information_schema.schemata ON schema_name = routine_schema WHERE schema_name = 'shop'"
+    assert sql(collations) == [("latin1_bin", "utf8mb4_bin")]
+
+
+def test_upload_is_encrypted_and_a_copy_of_it_belongs_to_the_user(bucket):
+    keyring, text = Keyring(Key(os.urandom(32))), b"-- " + os.urandom(300_000)
+    key = upload_file(bucket, [text], keyring)
+    assert text[1000:1020] not in bucket.get(key)
+    bucket.put("imports/mine", bucket.get(key))
+    bucket.put("imports/plain.sql", text)
+    files = [StoredFile(bucket, name, keyring) for name in (key, "imports/mine", "imports/plain.sql")]
+    assert [b"".join(decoded(file.chunks("check"))) for file in files] == [text] * 3
+    assert [file.is_upload for file in files] == [True, False, False]
+    bucket.put("imports/plain.sql", b"-- changed")
+    with pytest.raises(StepError, match="was replaced"):
+        list(files[2].chunks("load"))
+
+
+INDEXED = {
+    "item": "CREATE TABLE item (id INT PRIMARY KEY, kind INT, at DATE DEFAULT '0000-00-00', code INT,"
+    " UNIQUE KEY (code), KEY (kind), KEY `a b` (at DESC) COMMENT 'x,\\ny' INVISIBLE, KEY ((id + 1)),"
+    " FOREIGN KEY (kind) REFERENCES kind (id) ON DELETE CASCADE);\n",
+    "kind": "CREATE TABLE kind (n INT PRIMARY KEY, id INT, name CHAR(9), UNIQUE KEY (id), KEY (name(3)));\n",
+}
+ROWS = {"item": "INSERT INTO item VALUES (1,7,NULL,3);\n", "kind": "INSERT INTO kind VALUES (1,7,'tool');\n"}
+
+
+@pytest.mark.parametrize(
+    "parts",
+    [
+        [INDEXED["item"], ROWS["item"], INDEXED["kind"], ROWS["kind"]],
+        [*INDEXED.values(), *ROWS.values(), "ALTER TABLE item RENAME KEY `a b` TO later;\n"],
+    ],
+)
+def test_deferred_indexes_and_foreign_keys_are_added_as_defined(group, bucket, sql, monkeypatch, parts):
+    text = ("SET sql_mode = '', foreign_key_checks = 0;\n" + "".join(parts)).encode()
+    sql("CREATE DATABASE shop")
+    run_client("mysql", group[0].address, "shop", input=text)
+    source, deferred = contents(group[0].address, "shop"), []
+    sql("DROP DATABASE shop")
+    monkeypatch.setattr(indexes, "MIN_BYTES", 1)
+    monkeypatch.setattr(indexes, "log", lambda _, **fields: deferred.append(fields["indexes"]))
+
+    import_text(bucket, group, text, schema="shop")
+
+    assert deferred == [3, 1]
+    assert [contents(server.address, "shop") for server in group] == [source] * 3

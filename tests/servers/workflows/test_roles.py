@@ -1,0 +1,314 @@
+"""Tests that the steps' Roles allow their Kubernetes requests. The local platform does not enforce RBAC."""
+
+from __future__ import annotations
+
+import ast
+import functools
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from steps.backups.scratch import cluster as scratch_cluster
+from steps.backups.scratch.cluster import create_or_resume
+from steps.clients.kube.api import CLUSTER_WIDE
+from steps.cluster.client import RESOURCES, Kube
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.core.runbook import declarations, runbook_modules
+from steps.runbooks.reap.step import reap
+from tests.help import PROJECT
+from tests.help.backups.scratch import NAMESPACE, claim, order, workflow
+from tests.help.drills.journal import make_book
+from tests.help.workflows.roles import allows, documents, may, roles_of
+
+STEPS = PROJECT / "steps"
+RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, SCHEDULES, DRAINS, GAME_DAYS, CONFIG, UPGRADES = (
+    f"tiphys-{name}"
+    for name in (
+        *("runbooks", "backups", "verifications", "reap", "schedules"),
+        *("drains", "game-days", "config", "upgrades"),
+    )
+)
+INCIDENTS = "tiphys-incidents"
+REBUILDS = "tiphys-rebuilds"
+SET_RESOURCES = "tiphys-resources"
+ACCOUNTS_BY_MODULE = {
+    "cluster/repair/actions.py": ["tiphys-repairs", REAP],
+    "cluster/repair/survey.py": ["tiphys-repairs", REAP],
+    "cluster/operator/resources.py": [SET_RESOURCES, REAP],
+    "cluster/restarts/revisions.py": [SET_RESOURCES, REAP],
+    "runbooks/set_resources/rollback.py": [SET_RESOURCES, REAP],
+    "backups/loading/primary.py": [RUNBOOKS, VERIFICATIONS, REAP],
+    "orchestration/schedules/start.py": [SCHEDULES],
+    "cluster/policy/protection.py": [RUNBOOKS, REBUILDS, UPGRADES, VERIFICATIONS, "tiphys-config", "tiphys-game-days"],
+    "runbooks/rebuild_member/volume.py": [REBUILDS, REAP],
+    "orchestration/incidents/start.py": ["tiphys-alerts", RUNBOOKS],
+    "orchestration/incidents/new_primary.py": [RUNBOOKS],
+    "cluster/operator/accounts.py": [RUNBOOKS, BACKUPS, UPGRADES, VERIFICATIONS, "tiphys-clones"],
+    "orchestration/schedules/idle.py": [SCHEDULES, REAP],
+    "runbooks/backup/step.py": [BACKUPS, UPGRADES],
+    "backups/catalog/foreign_dumps.py": [RUNBOOKS],
+    "runbooks/restore/step.py": [RUNBOOKS, VERIFICATIONS, REAP],
+    "runbooks/recover_table/cleanup.py": [VERIFICATIONS, REAP],
+    "backups/scratch/load.py": [VERIFICATIONS],
+    "backups/recovery/source_cluster.py": [RUNBOOKS, VERIFICATIONS],
+    "backups/loading/stranded_servers.py": [RUNBOOKS, VERIFICATIONS, REAP],
+    "cluster/operator/cloned_servers.py": [RUNBOOKS, REBUILDS, "tiphys-clones"],
+    "backups/loading/cloning.py": [RUNBOOKS, "tiphys-clones"],
+    "backups/scratch/cluster.py": [VERIFICATIONS, REAP],
+    "orchestration/inspection/examine.py": [RUNBOOKS],
+    "backups/status/max_age.py": [RUNBOOKS],
+    "cluster/health/read_kube.py": [RUNBOOKS],
+    "backups/purging/volume.py": [RUNBOOKS],
+    "cluster/operator/replicas.py": [RUNBOOKS],
+    "cluster/locks/journal.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, VERIFICATIONS, REBUILDS],
+    "drills/faults/drain/fault.py": [DRAINS],
+    "drills/faults/drain/spread.py": [DRAINS],
+    "drills/faults/drain/inventory.py": [DRAINS],
+    "drills/faults/registry.py": [RUNBOOKS],
+    "drills/faults/freeze.py": [RUNBOOKS, REAP],
+    "cluster/policy/declared.py": [
+        RUNBOOKS,
+        BACKUPS,
+        VERIFICATIONS,
+        REAP,
+        SCHEDULES,
+        DRAINS,
+        GAME_DAYS,
+        "tiphys-binlogs",
+        REBUILDS,
+    ],
+    "drills/guards.py": [RUNBOOKS, GAME_DAYS],
+    "cluster/locks/cluster_lock.py": [RUNBOOKS, VERIFICATIONS, REAP, CONFIG, UPGRADES, REBUILDS],
+    "cluster/locks/hold.py": [RUNBOOKS, VERIFICATIONS, REAP, CONFIG, UPGRADES, REBUILDS],
+    "cluster/locks/multi_primary.py": [RUNBOOKS, REAP],
+    "drills/workload/measure.py": [SET_RESOURCES, RUNBOOKS, UPGRADES],
+    "drills/faults/partition.py": [RUNBOOKS, REAP],
+    "orchestration/notify/settings.py": ["tiphys-notify", REAP],
+    "orchestration/notify/state.py": ["tiphys-notify", REAP],
+    "orchestration/notify/step.py": ["tiphys-notify"],
+    "orchestration/notify/sweep.py": [REAP],
+    "drills/faults/router_kill.py": [RUNBOOKS],
+    "drills/run.py": [RUNBOOKS],
+    "drills/sampler.py": [RUNBOOKS],
+    "drills/faults/fault.py": [RUNBOOKS],
+    "drills/workload/app_endpoint.py": [SET_RESOURCES, RUNBOOKS],
+    "drills/target.py": [RUNBOOKS],
+    "orchestration/rollback/step.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS],
+    "drills/workload/verification.py": [SET_RESOURCES, RUNBOOKS, UPGRADES],
+    "drills/stop_drills.py": [GAME_DAYS, REAP],
+    "orchestration/inspection/triggers.py": [RUNBOOKS],
+    "cluster/credentials.py": [
+        RUNBOOKS,
+        BACKUPS,
+        VERIFICATIONS,
+        REAP,
+        GAME_DAYS,
+        CONFIG,
+        UPGRADES,
+        "tiphys-binlogs",
+        "tiphys-comparisons",
+        REBUILDS,
+    ],
+    "cluster/tls.py": [RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, GAME_DAYS, CONFIG, UPGRADES, "tiphys-binlogs", REBUILDS],
+    "cluster/spec/quota.py": [RUNBOOKS, VERIFICATIONS, "tiphys-clones"],
+    "cluster/restarts/down_members.py": [SET_RESOURCES, CONFIG, UPGRADES, REAP],
+    "cluster/operator/old_server.py": [RUNBOOKS],
+    "cluster/operator/old_volumes.py": [RUNBOOKS],
+    "cluster/spec/references.py": [RUNBOOKS, VERIFICATIONS],
+    "backups/like.py": [RUNBOOKS],
+    "backups/physical/seeding/choice.py": [RUNBOOKS],
+    "backups/physical/seeding/requirements.py": [RUNBOOKS],
+    "backups/physical/seeding/seed.py": ["tiphys-clones", VERIFICATIONS],
+    "cluster/health/read_facts.py": [RUNBOOKS, GAME_DAYS, UPGRADES, INCIDENTS],
+    "cluster/restarts/restart.py": [SET_RESOURCES, "tiphys-resizes", RUNBOOKS, CONFIG, REAP, UPGRADES],
+    "cluster/config/stored.py": [SET_RESOURCES, CONFIG, REAP],
+    "cluster/operator/rejection.py": [RUNBOOKS],
+    "runbooks/set_config/restart.py": [CONFIG, REAP],
+    "runbooks/set_config/rollback.py": [CONFIG, REAP],
+    "cluster/topology.py": [RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, GAME_DAYS, CONFIG, UPGRADES, "tiphys-comparisons"],
+    "runbooks/set_topology/rollback.py": [RUNBOOKS, REAP],
+    "runbooks/upgrade_cluster/rollback.py": [UPGRADES, REAP],
+    "cluster/operator/images.py": [SET_RESOURCES, UPGRADES, REAP],
+    "cluster/waiting.py": [RUNBOOKS, INCIDENTS, VERIFICATIONS, GAME_DAYS, CONFIG, REAP, UPGRADES, REBUILDS],
+}
+"""The ServiceAccounts under which each module's Kubernetes requests run.
+
+A runbook's module needs an entry only if it also runs under another account than the declared one.
+"""
+ACCOUNTS_BY_MODULE = {
+    str(file.relative_to(STEPS)): [module.RUNBOOK.account]
+    for module in runbook_modules()
+    for file in Path(module.__file__).parent.rglob("*.py")
+} | ACCOUNTS_BY_MODULE
+
+USED_BY_EVERY_CHANGE = [
+    *(f"cluster/{name}.py" for name in ("credentials", "tls", "topology", "waiting")),
+    *(f"cluster/locks/{name}.py" for name in ("cluster_lock", "hold", "journal")),
+    *(f"cluster/policy/{name}.py" for name in ("declared", "protection")),
+    "orchestration/rollback/step.py",
+]
+"""The modules that run under the account of every runbook that changes a cluster."""
+for shared in USED_BY_EVERY_CHANGE:
+    ACCOUNTS_BY_MODULE[shared] += sorted({each.account for each in declarations().values() if each.changes})
+
+VARIABLES = {
+    ("backups/catalog/foreign_dumps", "PLURAL"): ["mysqlbackups"],
+    ("runbooks/backup/operator/backup", "resource"): ["mysqlbackups", "secrets"],
+    ("backups/scratch/cluster", "resource"): ["persistentvolumeclaims", "secrets"],
+}
+"""Resource types for the Kubernetes calls that pass the type in a variable instead of a string literal.
+
+Each key is a module and the name of such a variable. The value lists the types that the variable can have.
+"""
+
+NAMES = {
+    "configmaps": {
+        "SETTINGS": "tiphys-settings",
+        "JOURNAL_CONFIGMAP": "tiphys-drills",
+        "CONFIG_MAP": "tiphys-clusters",
+        "STATE_CONFIGMAP": "tiphys-notify-state",
+        "INCIDENTS": "tiphys-incidents",
+        "MAPPING": "tiphys-alerts",
+        "RULES": "tiphys-triggerable",
+    },
+    "secrets": {"secret_name": "tiphys-notify"},
+    "cronworkflows": {"SCHEDULE": "schedule-binlogs", "BACKUP_SCHEDULE": "nightly-backup"},
+    "workflowtemplates": {
+        "template": "backup",
+        "name": "failover-drill",
+        "ARCHIVE": "archive-binlogs",
+        "BACKUP": "backup",
+        "request.runbook": "incident-report",
+    },
+}
+"""Maps identifiers in the source code to the Kubernetes object names that they stand for.
+
+This covers only the resource types for which a Role lists `resourceNames`.
+"""
+
+FIXED = {
+    "cluster": [("GET", "innodbclusters", "x"), ("GET", "innodbclusters", "")],
+    "find_cluster": [("GET", "innodbclusters", "x")],
+    "clusters": [("GET", "innodbclusters", "")],
+    "patch_cluster": [("PATCH", "innodbclusters", "x")],
+    "servers": [("GET", "pods", "")],
+    "routers": [("GET", "pods", "")],
+    "secret": [("GET", "secrets", "x")],
+    "service_address": [("GET", "services", "x")],
+    "log": [("GET", "pods", "x/log")],
+    "evict": [("POST", "pods", "x/eviction")],
+    "execute": [("GET", "pods", "x/exec")],
+}
+VERBS = {"get": "GET x", "find": "GET x", "all": "GET ", "create": "POST ", "delete": "DELETE x"}
+VERBS |= dict.fromkeys(("patch", "label", "annotate"), "PATCH x")
+
+
+ARGO_ROLES = ("tiphys-executor", "tiphys-events", "tiphys-calendar", "tiphys-watch")
+"""Roles that Argo's own components use."""
+
+LEGACY_PERMISSIONS = [("pods/exec", "create")]
+"""Permissions that only older Kubernetes clients need."""
+
+
+@functools.cache
+def requests_in(file: Path) -> list[tuple[str, str, str]]:
+    return list(find_requests(file))
+
+
+def find_requests(file: Path) -> Iterator[tuple[str, str, str]]:
+    """Yield the method, resource and remaining path of each request in a module."""
+    module = str(file.relative_to(STEPS).with_suffix(""))
+    for node in ast.walk(ast.parse(file.read_text())):
+        if not (isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute)):
+            continue
+        called, on = node.func.attr, ast.unparse(node.func.value)
+        if on.rpartition(".")[2].strip("_") != "kube" and not on.startswith("client.connect("):
+            continue
+        if called in FIXED:
+            yield from FIXED[called]
+        elif called in VERBS:
+            first, *others = node.args
+            known = [str(first.value)] if isinstance(first, ast.Constant) else variable(module, ast.unparse(first))
+            for resource in known:
+                method, _, rest = VERBS[called].partition(" ")
+                name = NAMES.get(resource, {}).get(ast.unparse(others[0]), "x") if others else "x"
+                yield method, resource, rest and name
+
+
+def variable(module: str, name: str) -> list[str]:
+    return {"CLUSTERS": ["innodbclusters"], "BACKUPS": ["mysqlbackups"]}.get(name) or VARIABLES[module, name]
+
+
+def path(resource: str, rest: str) -> str:
+    scope = "" if resource in CLUSTER_WIDE else "/namespaces/x"
+    return "/".join(filter(None, [f"{RESOURCES[resource]}{scope}/{resource}", rest]))
+
+
+def test_every_kubernetes_request_is_allowed_for_its_accounts() -> None:
+    missing, seen = [], set()
+    for file in sorted(STEPS.rglob("*.py")):
+        module = str(file.relative_to(STEPS))
+        # Skip the helpers in `kube/`, because they run under the service account of the calling step.
+        # Some `kube/` helpers also access nodes, which a namespaced Role cannot allow.
+        for method, resource, rest in (
+            requests_in(file) if module in ACCOUNTS_BY_MODULE or not module.startswith("clients/kube/") else ()
+        ):
+            assert module in ACCOUNTS_BY_MODULE, f"{module} requests {resource}; add it to ACCOUNTS_BY_MODULE"
+            seen.add(module)
+            missing += [
+                f"{account} may not {method} {path(resource, rest)}, as {module} does"
+                for account in ACCOUNTS_BY_MODULE[module]
+                if not may(account, method, path(resource, rest))
+            ]
+    assert missing == []
+    assert len(seen) > 20, "too few modules with requests were found"
+
+
+def test_no_role_grants_an_unused_permission() -> None:
+    requests = [
+        (account, method, path(resource, rest))
+        for module, accounts in ACCOUNTS_BY_MODULE.items()
+        for method, resource, rest in requests_in(STEPS / module)
+        for account in accounts
+    ]
+    for role in (item for item in documents("roles.yaml") if item["kind"] == "Role"):
+        name = role["metadata"]["name"]
+        own = [each for each in requests if role in roles_of(each[0])]
+        for rule, resource, verb in ((r, x, v) for r in role["rules"] for x in r["resources"] for v in r["verbs"]):
+            narrow = {**role, "rules": [{**rule, "resources": [resource], "verbs": [verb]}]}
+            used = any(allows([narrow], method, url) for _, method, url in own)
+            assert used or name in ARGO_ROLES or (resource, verb) in LEGACY_PERMISSIONS, (
+                f"{name}: {verb} {resource} is unused"
+            )
+
+
+def test_recorded_requests_of_verification_and_reap_are_allowed(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
+    make_book(kube)
+    kube.create("innodbclusters", new_cluster("demo", ClusterRequest(3, 2, version="9.7.1")))
+    requests: list[tuple[str, str]] = []
+    real = Kube._call
+
+    def call(self: Kube, method: str, path: str, *rest: object, **extra: object) -> object:
+        requests.append((method, path))
+        return real(self, method, path, *rest, **extra)  # type: ignore[arg-type]
+
+    def assert_allowed(account: str) -> None:
+        assert requests and [each for each in requests if not may(account, *each)] == []
+        requests.clear()
+
+    for run in ("verify-1", "verify-2"):
+        workflow(kube, run)
+    monkeypatch.setattr(Kube, "_call", call)
+    for run in ("verify-1", "verify-2"):
+        create_or_resume(kube, order(workflow=run), run)
+    assert_allowed("tiphys-verifications")
+    for run in ("verify-1", "verify-2"):
+        claim(kube, f"datadir-{scratch_cluster.scratch_name('demo', run)}-0")
+    requests.clear()
+    scratch_cluster.verify_remove.function(namespace=NAMESPACE, cluster="demo", workflow="verify-1")
+    assert_allowed("tiphys-verifications")
+    kube.patch("workflows", "verify-2", {"status": {"phase": "Failed"}})
+    requests.clear()
+    assert reap.function(namespace=NAMESPACE).reaped == 1
+    assert_allowed("tiphys-reap")

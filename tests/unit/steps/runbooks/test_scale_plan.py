@@ -1,0 +1,103 @@
+"""Tests of scale-cluster planning: action order, refusals and warnings."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from steps.runbooks.scale_cluster.plan import CurrentSize, plan
+from steps.runbooks.scale_cluster.plan import describe as in_words
+from tests.help.cluster.topology import topology
+
+
+def current(count: int = 3, primary: int = 0, claims: tuple[str, ...] = ()) -> CurrentSize:
+    return CurrentSize(count, 2, topology(*["ONLINE"] * count, primary=primary), claims)
+
+
+def actions(*args: object, **kwargs: object) -> list[str]:
+    planned = plan(*args, **kwargs)  # type: ignore[arg-type]
+    assert not planned.refusals
+    return [str(action) for action in planned.actions]
+
+
+def test_unchanged_size_needs_no_action() -> None:
+    assert actions(current(), 3, None) == [] and actions(current(), None, 2) == []
+
+
+def test_servers_are_added_one_at_a_time() -> None:
+    assert actions(current(), 5, 4) == [
+        "set the number of Routers to 4",
+        "add server demo-3 (4 in total)",
+        "add server demo-4 (5 in total)",
+    ]
+
+
+def test_highest_ordinals_are_removed_after_one_primary_switch() -> None:
+    assert actions(current(5, primary=4), 3, None) == [
+        "make demo-0 the primary",
+        "remove server demo-4 (4 left)",
+        "remove server demo-3 (3 left)",
+    ]
+    assert "primary" not in " ".join(actions(current(5, primary=1), 3, None))
+
+
+def test_only_surplus_claims_are_deleted_and_only_on_request() -> None:
+    claims = ("datadir-demo-2", "datadir-demo-3", "datadir-demo-7", "datadir-demo-x", "datadir-demon-9")
+    assert actions(current(4, claims=claims), 3, None) == ["remove server demo-3 (3 left)"]
+    assert actions(current(4, claims=claims), 3, None, delete_claims=True)[1:] == [
+        "delete volume claim datadir-demo-3 and its data",
+        "delete volume claim datadir-demo-7 and its data",
+    ]
+
+
+def test_claims_that_only_resemble_a_servers_claim_are_kept() -> None:
+    claims = ("datadir-demo-20260101", "datadir-demo-03", "datadir-demo-9", "datadir-demo-3-0", "datadir-demo-2-4")
+    assert actions(current(3, claims=claims), 3, None, delete_claims=True) == []
+
+
+def test_unchecked_claim_of_an_earlier_server_is_kept_with_a_warning() -> None:
+    claims = ("datadir-demo-3", "datadir-demo-4")
+    planned = plan(replace(current(3, claims=claims), unchecked=claims[1:]), 3, None, delete_claims=True)
+    assert [action.pod for action in planned.actions] == ["datadir-demo-3"]
+    assert ["kubectl delete pvc datadir-demo-4" in warning for warning in planned.warnings] == [True]
+
+
+def test_removal_with_a_missing_member_requires_allow_outage() -> None:
+    damaged = CurrentSize(5, 2, topology("ONLINE", "ONLINE", "ONLINE", "ONLINE", "UNREACHABLE"))
+    refused = plan(damaged, 3, None)
+    assert "not all members are ONLINE (4/5 ONLINE, 1 UNREACHABLE, primary demo-0)" in refused.refusals[0]
+    assert not plan(damaged, 3, None, allow_outage=True).refusals
+
+
+def test_loss_of_quorum_is_refused_even_with_allow_outage() -> None:
+    low = CurrentSize(5, 2, topology("UNREACHABLE", "UNREACHABLE", "ONLINE", "ONLINE", "ONLINE", primary=2))
+    assert "would lose its quorum" in plan(low, 3, None, allow_outage=True).refusals[0]
+    lost = CurrentSize(3, 2, topology("ONLINE", "ONLINE", "ONLINE", quorum=False))
+    for servers in (1, 5):
+        assert "no quorum" in plan(lost, servers, None, allow_outage=True).refusals[0]
+
+
+def test_removing_the_last_router_requires_allow_outage() -> None:
+    assert "removing the last Router" in plan(current(), None, 0).refusals[0]
+    assert actions(current(), None, 0, allow_outage=True) == ["set the number of Routers to 0"]
+
+
+def test_poor_fault_tolerance_gives_a_warning() -> None:
+    assert "tolerate no more failures than 3 servers (1)" in plan(current(), 4, None).warnings[0]
+    assert "no redundancy" in plan(current(), 1, None).warnings[0]
+    assert "2 servers tolerate no failure" in plan(current(), 2, None).warnings[0]
+    assert not plan(current(), 5, None).warnings
+    damaged = CurrentSize(3, 2, topology("ONLINE", "ONLINE", "UNREACHABLE"))
+    assert "not all members are ONLINE" in plan(damaged, 5, None).warnings[0]
+
+
+def test_dry_run_lists_actions_warnings_and_refusals() -> None:
+    two = plan(current(), 2, None)
+    assert in_words(two, dry_run=False) == "remove server demo-2 (2 left)"
+    dry_run_text = in_words(two, dry_run=True)
+    assert dry_run_text.startswith(
+        "Dry run, nothing was changed. Planned actions: remove server demo-2 (2 left); warning: 2 servers"
+    )
+    refused = in_words(plan(current(), None, 0), dry_run=True)
+    assert "It would be refused: removing the last Router" in refused and "Planned actions" not in refused
+    assert in_words(plan(current(), 3, 2), dry_run=True) == "Dry run, nothing was changed. There is nothing to do"
+    assert in_words(plan(current(), 3, 2), dry_run=False) == ""

@@ -1,0 +1,234 @@
+"""Tests that the reference matches the templates, and that the docs' links, commands and parameters are valid."""
+
+import ast
+import re
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import click
+import pytest
+import yaml
+
+from tests.help import PROJECT
+from tiphys.cli import cli
+from tiphys.documentation import runbooks_page, settings_page
+
+FOLDERS = (
+    "bench",
+    "docs",
+    "eventsources",
+    "examples",
+    "images",
+    "manifests",
+    "sensors",
+    "steps",
+    "tiphys",
+    "workflows",
+)
+FILES = sorted(
+    path
+    for path in [*PROJECT.iterdir(), *(path for folder in FOLDERS for path in (PROJECT / folder).rglob("*"))]
+    if path.suffix in {".md", ".py", ".yaml", ".toml", ".json"} or path.name in {"Makefile", "Dockerfile"}
+)
+every_page = pytest.mark.parametrize(
+    "page", [path for path in FILES if path.suffix == ".md"], ids=lambda path: str(path.relative_to(PROJECT))
+)
+
+
+def template(name: str, **spec: Any) -> dict[str, Any]:
+    about = {"workflows.argoproj.io/description": f"Does {name}."}
+    return {"kind": "WorkflowTemplate", "metadata": {"name": name, "annotations": about}, "spec": spec}
+
+
+def test_parameters_and_outputs_are_listed_under_their_template() -> None:
+    parameters = [
+        {"name": "cluster", "description": "Which | one."},
+        {"name": "mood", "value": "calm", "enum": ["calm", "wild"], "description": "How."},
+        {"name": "limit", "value": ""},
+        {"name": "backup", "value": "latest", "description": "Which backup."},
+    ]
+    outputs = {
+        "parameters": [{"name": "inner"}, {"name": "v", "globalName": "verdict", "description": "PASS or FAIL."}]
+    }
+    earlier = {"parameters": [{"name": "v", "globalName": "verdict", "description": "Of an earlier step."}]}
+    page = runbooks_page(
+        [
+            template("zebra", templates=[]),
+            template(
+                "drill", arguments={"parameters": parameters}, templates=[{"outputs": earlier}, {"outputs": outputs}]
+            ),
+        ]
+    )
+    assert page.index("## drill") < page.index("## zebra")
+    assert "Does drill." in page
+    assert "| `cluster` | **required** | Which \\| one. |" in page
+    assert "| `mood` | `calm` | How. One of `calm`, `wild`. |" in page
+    assert "| `limit` | (empty) |" in page
+    assert "| `verdict` | PASS or FAIL. |" in page
+    assert "earlier step" not in page, "the last step that writes an output provides its description"
+    assert "| `backup` | `latest` | Which backup. Required in webhook calls. |" in page
+    assert "inner" not in page
+    assert "## Schedules" not in page
+
+
+def test_cron_workflow_is_listed_with_its_schedule() -> None:
+    cron = {
+        "kind": "CronWorkflow",
+        "metadata": {"name": "reap", "annotations": {"workflows.argoproj.io/description": "Cleans\nup."}},
+        "spec": {"schedules": ["*/5 * * * *"], "timezone": "UTC"},
+    }
+    assert "| `reap` | `*/5 * * * *` UTC | Cleans up. |" in runbooks_page([cron])
+
+
+def test_full_description_replaces_the_short_description() -> None:
+    drill = template("drill", templates=[])
+    drill["metadata"]["annotations"]["tiphys.dev/about"] = "Does it.\n\nAnd more.\n"
+    page = runbooks_page([drill])
+    assert "Does it.\n\nAnd more.\n" in page
+    assert "Does drill." not in page
+
+
+def test_every_log_event_is_listed_with_its_level() -> None:
+    assert "| `step-failed` | error | " in runbooks_page([])
+
+
+def test_settings_are_listed_with_their_installed_value() -> None:
+    settings = {"kind": "ConfigMap", "metadata": {"name": "tiphys-settings"}, "data": {"s3-checksum": "md5"}}
+    page = settings_page([settings])
+    assert re.search(r"^\| `s3-checksum` \| [^|]+ \| `md5` \|$", page, re.MULTILINE)
+    assert re.search(r"^\| `bucket` \| [^|]+ \|$", page, re.MULTILINE)
+
+
+@pytest.fixture(scope="module")
+def source() -> str:
+    """The text of the code and the manifests, without the reference of settings."""
+    folders = {"eventsources", "manifests", "sensors", "steps", "tiphys", "workflows"}
+    paths = [path for path in FILES if path.relative_to(PROJECT).parts[0] in folders]
+    return "\n".join(path.read_text() for path in paths if path.name != "settings_reference.yaml")
+
+
+def documented_keys() -> set[str]:
+    return set(re.findall(r"^\| `([^`]+)` \|", settings_page([]), re.MULTILINE))
+
+
+def domain_keys(source: str) -> set[str]:
+    """Return the labels and annotations in `source`. A variable ending is written as on the page."""
+    keys = set(re.findall(r"(?:\w+\.)?tiphys\.dev/[a-z][a-z-]*", source.replace("{DOMAIN}", "tiphys.dev/")))
+    return {key + "ORDINAL" if key.endswith("-") else key for key in keys}
+
+
+def test_settings_page_has_exactly_the_labels_and_annotations_of_the_source(source: str) -> None:
+    documented = {key for key in documented_keys() if "tiphys.dev/" in key}
+    composed_at_run_time = {"secrets.tiphys.dev/NAME", "tiphys.dev/verify-backup"}
+    assert domain_keys(source) | composed_at_run_time == documented
+
+
+def test_settings_page_has_exactly_the_environment_variables_of_the_source(source: str) -> None:
+    variables = set(re.findall(r'"((?:TIPHYS|STEP|S3)_[A-Z0-9_]+)"', source))
+    variables.discard("TIPHYS_ONLY_ASKS")  # This is a value of sql_mode.
+    assert variables == {key for key in documented_keys() if re.match("(TIPHYS|STEP|S3)_", key)}
+
+
+def test_settings_page_has_every_key_that_templates_or_steps_read(source: str) -> None:
+    referenced = re.findall(r"(?:configMap|secret)KeyRef:\n(?: +name: .+\n)? +key: ([\w-]+)\n", source)
+    constants = re.findall(r"^(?:\w+, )*(?:\w+_)?SETTINGS?(?:, \w+)* = (\"[a-z].*)", source, re.MULTILINE)
+    installed = yaml.safe_load((PROJECT / "manifests" / "base" / "settings.yaml").read_text())["data"]
+    keys = {*referenced, *installed, *re.findall(r'"([\w-]+)"', " ".join(constants))}
+    assert {"accessKey", "clone-networks", "argo-ui-url"} <= keys
+    page = settings_page([])
+    assert [key for key in sorted(keys) if f"`{key}`" not in page] == []
+
+
+def exists(link: str, origin: Path) -> bool:
+    """Return whether a link in the file `origin` points to an existing file and heading."""
+    name, _, anchor = link.partition("#")
+    target = origin.parent / name if name else origin
+    if not anchor or not target.exists():
+        return target.exists()
+    headings = re.findall(r"^#+ (.+)", target.read_text(), re.MULTILINE)
+    return anchor in {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
+
+
+def commands(page: Path, program: str) -> Iterator[list[str]]:
+    """Yield the arguments of each call of `program` in code blocks, inline code and command substitutions."""
+    text = page.read_text().replace("\\\n", " ")
+    for pattern in (rf"^ *(?:\$ )?{program} (.+)", rf"`{program}\s([^`]+)`", rf"\$\({program} ([^)]+)\)"):
+        for line in re.findall(pattern, text, re.MULTILINE):
+            yield shlex.split(re.split(r" (?:&&|\|) ", line)[0], comments=True)
+
+
+@every_page
+def test_links_point_to_existing_files_and_headings(page: Path) -> None:
+    links = re.findall(r"\]\((?!https?:)([^)\s]+)\)", page.read_text())
+    assert [link for link in links if not exists(link, page)] == []
+
+
+def test_pages_named_in_source_exist() -> None:
+    named = [(path, link) for path in FILES for link in re.findall(r"docs/[\w-]+\.md(?:#[\w-]+)?", path.read_text())]
+    assert named
+    assert [(path, link) for path, link in named if not exists(link, PROJECT / "README.md")] == []
+
+
+def test_index_and_navigation_have_the_same_pages_in_each_part() -> None:
+    navigation = (PROJECT / "mkdocs.yml").read_text().partition("\nnav:")[2].replace("repository/", "../")
+    parts = {
+        text.partition(":")[0]: set(re.findall(r"\S+\.md", text)) - {"README.md"}
+        for text in navigation.split("\n  - ")[1:]
+    }
+    sections = (PROJECT / "docs" / "README.md").read_text().split("\n## ")[1:]
+    assert {text.partition("\n")[0]: set(re.findall(r"\]\(([^)#]+)", text)) for text in sections} == parts
+    assert re.findall(r"^\| \[([\w ]+)\]", (PROJECT / "README.md").read_text(), re.MULTILINE) == list(parts)
+    listed = {"README.md"}.union(*parts.values())
+    assert [page.name for page in (PROJECT / "docs").glob("*.md") if page.name not in listed] == []
+
+
+@every_page
+def test_commands_and_their_options_exist(page: Path) -> None:
+    for words in commands(page, "tiphys"):
+        command: click.Command | None = cli
+        rest = list(words)
+        while isinstance(command, click.Group) and rest and not rest[0].startswith("-"):
+            command = command.get_command(click.Context(command), rest.pop(0))
+        assert command, words
+        options = command.get_params(click.Context(command))
+        known = {name for option in options for name in option.opts + option.secondary_opts}
+        assert {word.partition("=")[0] for word in rest if word.startswith("-")} <= known, words
+
+
+@every_page
+def test_make_targets_exist(page: Path) -> None:
+    targets = re.findall(r"^([\w-]+):", (PROJECT / "Makefile").read_text(), re.MULTILINE)
+    assert [words for words in commands(page, "make") if words[0] not in targets] == []
+
+
+@every_page
+def test_examples_pass_valid_parameters_to_their_runbook(page: Path) -> None:
+    for words in commands(page, "tiphys"):
+        if words[0] not in {"submit", "trigger"} or len(words) < 2 or not words[1][0].islower():
+            continue
+        if (page.name, words[1]) == ("python-api.md", "analyze-tables"):
+            continue  # This example runbook is defined only in python-api.md, so it has no manifest.
+        manifest = (PROJECT / "manifests" / "base" / "workflows" / f"{words[1]}.yaml").read_text()
+        arguments = yaml.load(manifest, yaml.CSafeLoader)["spec"].get("arguments", {})
+        known = {parameter["name"]: parameter for parameter in arguments.get("parameters", [])}
+        given = dict(words[index + 1].split("=", 1) for index, word in enumerate(words) if word == "-p")
+        required = {name for name, parameter in known.items() if "value" not in parameter}
+        assert required <= given.keys() <= known.keys(), words
+        assert all(value in known[name].get("enum", [value]) for name, value in given.items()), words
+
+
+def test_messages_quoted_in_troubleshooting_exist_in_the_source() -> None:
+    strings = "\n".join(
+        node.value
+        for path in FILES
+        if path.suffix == ".py" and path.relative_to(PROJECT).parts[0] in {"steps", "tiphys"}
+        for node in ast.walk(ast.parse(path.read_text()))
+        if isinstance(node, ast.Constant) and isinstance(node.value, str)
+    )
+    first_cells = re.findall(r"^\| (.+?) \|", (PROJECT / "docs" / "troubleshooting.md").read_text(), re.MULTILINE)
+    quotes = {quote for cell in first_cells for quote in re.findall(r"`([^`]+)`", cell)}
+    quotes.discard("too many open files")  # This message comes from the operating system, not from Tiphys.
+    assert quotes
+    assert [quote for quote in sorted(quotes) if any(part.strip() not in strings for part in quote.split("..."))] == []
