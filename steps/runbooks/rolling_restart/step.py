@@ -11,7 +11,7 @@ from steps.cluster import options as shared
 from steps.cluster.restarts import restart_plan
 from steps.cluster.restarts.election import election_weights
 from steps.cluster.restarts.restart import identities, reasons_not_to_restart, restart
-from steps.cluster.restarts.restart_plan import Method, Plan, RestartOptions, server_instance
+from steps.cluster.restarts.restart_plan import Method, RestartOptions, server_instance
 from steps.cluster.restarts.soundness import handover_refusals
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import StepError, Temporary
