@@ -18,6 +18,8 @@ from steps.cluster.topology import read_topology
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import Switchover
+from steps.runbooks.rolling_restart.step import rolling_restart
+from steps.runbooks.scale_cluster.step import scale_cluster
 from steps.runbooks.set_topology.step import set_topology
 from steps.runbooks.switch_primary.step import switch_primary
 from tests.help.backups.binlogs import sql
@@ -26,7 +28,7 @@ from tests.help.cluster.group_cluster import place as place  # Imported as a pyt
 from tests.help.cluster.group_kubelet import primary
 from tests.help.mysql.divergence import catch_up, commit_empty, executed, insert, on_secondary, purge, stopped
 from tests.help.mysql.group import GROUP, ROOT
-from tests.help.runbooks.switch import switch
+from tests.help.runbooks.switch import NO_APP, switch
 from tests.help.waiting import eventually
 
 pytestmark = pytest.mark.timeout(900)
@@ -250,3 +252,36 @@ def test_secondaries_that_commit_before_a_slow_primary_are_not_refused(kube, gro
             sql(group[0], "SET GLOBAL binlog_group_commit_sync_delay = 0")
     finally:
         sql(group[0], "SET GLOBAL binlog_group_commit_sync_delay = 0")
+
+
+def test_runs_are_refused_if_only_unsound_members_could_take_over(kube, group):
+    diverge(group, 1)
+    diverge(group, 2)
+    before = kube.cluster("demo")
+    for dry_run in (True, False):
+        with pytest.raises(Refused, match="nothing was changed: demo-1 .*demo-2 .*accept=divergence"):
+            switch(dry_run=dry_run)
+        with pytest.raises(Refused, match="nothing was changed: demo-1 .*demo-2 ") as refused:
+            rolling_restart.function("tiphys", "demo", "run-1", "pod", None, 0, False, **NO_APP, dry_run=dry_run)
+        with pytest.raises(Refused, match="nothing was changed: demo-1 .*every member a primary"):
+            set_mode("multi-primary", dry_run=dry_run)
+    with pytest.raises(Refused, match="accept=divergence"):
+        drill_choice(kube)
+    assert kube.cluster("demo") == before
+    with pytest.raises(Refused, match="Stopped before the restart of the primary demo-0: .*accept=divergence"):
+        restart_choice(kube)
+    assert primary(kube) == "demo-0"
+    assert run_advice(refused.value).new_primary == primary(kube) == "demo-1"
+
+
+def scale_to_two():
+    return scale_cluster.function("tiphys", "demo", 2, None, False, False, True, 60)
+
+
+def test_scale_cluster_refuses_if_all_remaining_members_differ_from_the_primary(kube, group):
+    diverge(group, 2)
+    [(server_uuid,)] = sql(group[2], "SELECT @@server_uuid")
+    sql(group[0], f"SELECT group_replication_set_as_primary('{server_uuid}')")
+    with pytest.raises(Refused, match="demo-0 has diverged.*demo-1 has diverged") as refused:
+        scale_to_two()
+    assert run_advice(refused.value).new_primary == "demo-0"
