@@ -140,12 +140,14 @@ def restart_choice(kube):
 def writing(*servers):
     done = threading.Event()
 
-    def write(server):
+    def write(server, offset):
+        # Give each writer its own IDs. In multi-primary mode, the group rolls back one of two rows with the same ID.
+        own_ids = f"SET SESSION auto_increment_increment = 10, SESSION auto_increment_offset = {offset}"
         while not done.is_set():
-            sql(server, *[insert(100)] * 20)
+            sql(server, own_ids, *[insert(100)] * 20)
 
     with ThreadPoolExecutor(len(servers)) as pool:
-        writers = [pool.submit(write, server) for server in servers]
+        writers = [pool.submit(write, server, offset) for offset, server in enumerate(servers, start=1)]
         try:
             yield
         finally:
