@@ -23,10 +23,12 @@ from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.options import RunOptions
 from steps.cluster.policy import approved_plan, protection
+from steps.cluster.policy.declared import with_declared
+from steps.cluster.policy.production import is_production
 from steps.cluster.resource import Cluster
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
+from steps.core.declare import TargetOptions
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.outputs import reporting_unchanged
@@ -34,13 +36,15 @@ from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 from steps.core.runbook import Declaration
 from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 
-Options = TypeVar("Options", bound=RunOptions)
+Options = TypeVar("Options", bound=TargetOptions)
 Outputs = TypeVar("Outputs")
+PreflightOutputs = TypeVar("PreflightOutputs")
 
 FAILURE = "failure"
 """Key in the lock's state for the error that started a rollback. A retry then continues the rollback."""
 RELEASE_SECONDS = 60.0
 """Time to keep retrying the release of the lock before leaving it to the exit handler."""
+REFUSED = "The run was refused, and nothing was changed:"
 AWAITS_APPROVAL = "Waiting for approval, nothing was changed."
 
 
@@ -70,6 +74,15 @@ class Plan:
     seconds: float = 3600
 
 
+@dataclass(frozen=True, kw_only=True)
+class Decision:
+    """The result of :meth:`Change.preflight`: whether the run continues, and the plan or the refusal as text."""
+
+    text: str
+    go: bool = False
+    needs_approval: bool = False
+
+
 class Change(ABC, Generic[Options, Outputs]):
     """One attempt to change a cluster. A subclass supplies `plan`, `apply`, `verify` and `outputs`.
 
@@ -85,6 +98,7 @@ class Change(ABC, Generic[Options, Outputs]):
     def __init__(self, options: Options) -> None:
         self.options = options
         self.cluster = options.cluster
+        self.workflow: str = getattr(options, "workflow", "")
         self.dry_run = bool(getattr(options, "dry_run", False))
         self.stop_reason: Callable[[], str] = stop_on_sigterm()
 
@@ -120,7 +134,7 @@ class Change(ABC, Generic[Options, Outputs]):
 
     def lock_refusals(self) -> list[str]:
         """Return the reason why the run cannot take the cluster lock, if there is one."""
-        return lock_refusals(self.resource, self.options.workflow) if self.declaration.cluster_lock else []
+        return lock_refusals(self.resource, self.workflow) if self.declaration.cluster_lock else []
 
     @cached_property
     def kube(self) -> Kube:
@@ -145,19 +159,21 @@ class Change(ABC, Generic[Options, Outputs]):
         """The lock that an earlier attempt of this run has left, or None."""
         if self.dry_run or not self.declaration.cluster_lock:
             return None
-        return interrupted_run(self.resource, self.options.workflow, self.declaration.name)
+        return interrupted_run(self.resource, self.workflow, self.declaration.name)
 
     def run(self) -> Outputs:
         """Plan the change, and make it unless the run is dry, refused or waits for approval."""
         with reporting_unchanged(unless=self._may_have_changed):
-            plan = self.checked_plan()
+            plan = self._checked_plan()
+            if plan.refusals:
+                raise self.refusal(plan, self.outputs(self.describe_refusal(plan)) if self.dry_run else None)
             if self.dry_run:
                 return self.outputs(plan.nothing_to_do or self.describe(plan, DRY_RUN))
             if not self.interrupted:
                 if plan.nothing_to_do:
                     return self.outputs(plan.nothing_to_do)
                 if protection.asks_for_approval(self.options.namespace, self.cluster):
-                    return self.request_approval(plan)
+                    return self.outputs(self._request_approval(plan))
                 approved_plan.require_covered(_scope(plan))
                 refuse_if_stopped(self.stop_reason)
         try:
@@ -169,36 +185,38 @@ class Change(ABC, Generic[Options, Outputs]):
             raise
         return self.outputs("")
 
-    def checked_plan(self) -> Plan:
-        """Return the plan, or raise Refused. The preflight of a runbook with its own approval calls this."""
-        plan = self.plan()
-        if self.interrupted:
-            log("run-resumed", cluster=self.cluster, since=self.interrupted.since)
-        else:
-            plan.refusals += self._shared_refusals()
-        for warning in plan.warnings:
-            log("warning-given", message=warning)
-        if plan.refusals:
-            raise self.refusal(plan)
-        return plan
+    def preflight(self, outputs: Callable[[Decision], PreflightOutputs]) -> PreflightOutputs:
+        """Only plan, in the step that precedes a runbook's own approval. A later step calls `run`.
 
-    def refusal(self, plan: Plan) -> StepError:
-        """Return the error for a plan with refusals. A dry run also lists them in its outputs."""
-        summary = "\n".join([DRY_RUN_REFUSED, *numbered(plan.refusals)])
-        return Refused.because(plan.refusals, self.outputs(summary) if self.dry_run else None)
+        Args:
+            outputs: Returns the outputs of that step, also after a refusal.
+        """
+        # Fail if the cluster's entry in the ConfigMap tiphys-clusters is unreadable, because it might require approval.
+        resource = with_declared(self.kube, self.resource, strict=True)
+        plan = self._checked_plan()
+        if plan.refusals:
+            raise self.refusal(plan, outputs(Decision(text=self.describe_refusal(plan))))
+        if self.dry_run:
+            return outputs(Decision(text=plan.nothing_to_do or self.describe(plan, DRY_RUN)))
+        if is_production(resource.labels):
+            return outputs(Decision(text=self._request_approval(plan), go=True, needs_approval=True))
+        return outputs(Decision(text=plan.nothing_to_do or self.describe(plan, ""), go=True))
+
+    def refusal(self, plan: Plan, outputs: object) -> StepError:
+        """Return the error for a plan with refusals."""
+        return Refused.because(plan.refusals, outputs)
+
+    def describe_refusal(self, plan: Plan) -> str:
+        """Format the refusals of a plan for a terminal."""
+        return "\n".join([DRY_RUN_REFUSED if self.dry_run else REFUSED, *numbered(plan.refusals)])
 
     def describe(self, plan: Plan, heading: str) -> str:
-        """Format a plan for a terminal. `heading` is the sentence that says that nothing was changed."""
+        """Format a plan for a terminal. `heading` is the sentence that says that nothing was changed, if any."""
         if plan.text:
-            return f"{heading} {plan.text}"
+            return f"{heading} {plan.text}".lstrip()
         actions = numbered(plan.actions or ["do nothing"])
         warnings = [line for warning in plan.warnings for line in wrapped(f"warning: {warning}")]
-        return "\n".join([f"{heading} On cluster {self.cluster} this would:", *actions, *warnings])
-
-    def request_approval(self, plan: Plan) -> Outputs:
-        """Record what the approval will cover, and return the outputs that show it."""
-        terms = approved_plan.request(_scope(plan), plan.may_grow)
-        return self.outputs("\n".join([self.describe(plan, AWAITS_APPROVAL), *wrapped(terms, indent=0)]))
+        return "\n".join([f"{heading} On cluster {self.cluster} this would:".lstrip(), *actions, *warnings])
 
     def observe(self) -> AbstractContextManager[object]:
         """Return a context that surrounds `apply`, `verify` and a rollback. `MeasuredChange` runs its clients in it."""
@@ -206,6 +224,22 @@ class Change(ABC, Generic[Options, Outputs]):
 
     def conclude(self) -> None:
         """Finish a verified change while the lock is held. An error from here does not cause a rollback."""
+
+    def _checked_plan(self) -> Plan:
+        """Return the runbook's plan, with the refusals that apply to every change."""
+        plan = self.plan()
+        if self.interrupted:
+            log("run-resumed", cluster=self.cluster, since=self.interrupted.since)
+        else:
+            plan.refusals += self._shared_refusals()
+        for warning in plan.warnings:
+            log("warning-given", message=warning)
+        return plan
+
+    def _request_approval(self, plan: Plan) -> str:
+        """Record what the approval will cover, and return the text that shows it."""
+        terms = approved_plan.request(_scope(plan), plan.may_grow)
+        return "\n".join([self.describe(plan, AWAITS_APPROVAL), *wrapped(terms, indent=0)])
 
     def _shared_refusals(self) -> list[str]:
         return self.lock_refusals()
@@ -216,7 +250,7 @@ class Change(ABC, Generic[Options, Outputs]):
             return False
         try:
             # The journal is written before the annotation, and it outlives a deleted cluster.
-            if journal.find(self.kube, self.options.workflow) is not None:
+            if journal.find(self.kube, self.workflow) is not None:
                 return True
             return self.kube.find_cluster(self.cluster) is not None and self.interrupted is not None
         except StepError:
@@ -243,7 +277,7 @@ class Change(ABC, Generic[Options, Outputs]):
         if not self.declaration.cluster_lock:
             yield
             return
-        workflow, name = self.options.workflow, self.declaration.name
+        workflow, name = self.workflow, self.declaration.name
         with hold_lock(self.kube, self.cluster, workflow, name, state=plan.state, expires_after=plan.seconds) as held:
             self.held = held
             yield

@@ -67,7 +67,7 @@ class MeasuredChange(Change[Options, Outputs], MeasuredRun):
             self.kube,
             self.cluster,
             self.credentials,
-            self.options.workflow,
+            self.workflow,
             app_endpoint=self.app_endpoint,
             stop_reason=self.stop_reason,
             interval=self.interval,
@@ -106,4 +106,4 @@ class MeasuredChange(Change[Options, Outputs], MeasuredRun):
     def _delete_test_rows(self) -> None:
         """Delete the rows that the clients of an interrupted attempt have written."""
         with primary_session(self.kube, self.cluster, self.credentials) as connection:
-            clear_unless_diverged(self.kube, self.cluster, self.credentials, connection, {self.options.workflow})
+            clear_unless_diverged(self.kube, self.cluster, self.credentials, connection, {self.workflow})

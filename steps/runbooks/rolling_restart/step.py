@@ -116,7 +116,7 @@ class RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutputs
                 self.cluster,
                 self.credentials,
                 self.restart_options,
-                workflow=self.options.workflow,
+                workflow=self.workflow,
                 on_progress=self.record,
                 stop_reason=self.stop_reason,
             )
