@@ -13,6 +13,7 @@ resources:
   - notify-state.yaml
   - probe.yaml
   - roles-compare-members.yaml
+  - roles-queue.yaml
   - roles-repair-cluster.yaml
   - roles-resize-storage.yaml
   - roles-rotate-credentials.yaml

@@ -63,6 +63,9 @@ Role = Literal["preflight", "change"]
 
 _APPROVAL_CHECK = "steps.cluster.policy.protection:stops_for_approval"
 """The check that a template can request for any step. It is loaded by name, because it needs a Kubernetes client."""
+MUTEXES = "TIPHYS_MUTEXES"
+"""Environment variable with the mutexes for which the run has queued, as named in its declaration."""
+_ROLLBACK_WAIT = "steps.cluster.locks.queue:wait_for_rollback"
 
 
 def parameter(help: str, *, is_global: bool = False, default: Any = dataclasses.MISSING) -> Any:
@@ -241,6 +244,7 @@ def _run(command: StepCommand, values: dict[str, Any]) -> None:
     log("step-started", **{key: value for key, value in values.items() if "password" not in key})
     try:
         with reporting_unchanged(unless=lambda: command.role != "preflight"):
+            _wait_for_rollback(values)
             outputs = None if _stops_for_approval(command, values) else command.call(**values)
     except StepError as error:
         exit_with_error(error, seconds=round(time.monotonic() - started, 3))
@@ -251,6 +255,13 @@ def _run(command: StepCommand, values: dict[str, Any]) -> None:
         sys.exit(1)
     write_outputs(outputs)
     log("step-finished", **{"seconds": round(time.monotonic() - started, 3), **printable_outputs(outputs)})
+
+
+def _wait_for_rollback(values: dict[str, Any]) -> None:
+    """Wait for the rollback of the run before this one, if the template has marked the step as one that queues."""
+    mutexes = os.environ.get(MUTEXES)
+    if mutexes and not values.get("dry_run"):
+        resolve_name(_ROLLBACK_WAIT)(values["namespace"], values["cluster"], mutexes.split(","))
 
 
 def _stops_for_approval(command: StepCommand, values: dict[str, Any]) -> bool:

@@ -19,6 +19,7 @@ from hera.workflows.models import (
     ResourceRequirements,
     RetryStrategy,
     SecretKeySelector,
+    Template,
     ValueFrom,
 )
 from hera.workflows.models import Parameter as ParameterModel
@@ -245,3 +246,16 @@ def internal_value(name: str) -> str:
     The tag contains no quotes, so that it is still a valid string in a condition if Argo leaves it unresolved.
     """
     return f"{{{{=workflow.outputs?.parameters?.{name} ?? false}}}}"
+
+
+def has_target(template: Template) -> bool:
+    """Return whether a template runs a step that has the options `--namespace` and `--cluster`."""
+    options = {argument.partition("=")[0] for argument in (template.container and template.container.args) or []}
+    return {"--namespace", "--cluster"} <= options
+
+
+def add_variables(template: Template, variables: Mapping[str, str]) -> None:
+    """Add environment variables to a container template."""
+    assert template.container
+    added = [EnvVar(name=name, value=value) for name, value in variables.items()]
+    template.container.env = [*(template.container.env or []), *added]

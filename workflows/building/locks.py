@@ -14,9 +14,12 @@ from hera.workflows import models
 from hera.workflows.models import Synchronization, Template, WorkflowSpec, WorkflowStep
 
 from steps.clients.s3.settings import CONFIG_MAP
+from steps.core.declare import MUTEXES
 from steps.core.parameters.spelling import TRUE
-from steps.core.runbook import Declaration
+from steps.core.runbook import BACKUP, REPAIR, Declaration
+from steps.orchestration.rollback.step import drill_undo
 from workflows.building.approval import APPROVAL
+from workflows.building.containers import add_variables, has_target
 
 GATE = "wait-for-repairs"
 
@@ -59,6 +62,8 @@ def add_locks(runbook: Declaration, spec: WorkflowSpec) -> None:
         locks["lock"] = mutex(runbook, parameters, runbook.lock.work)
     templates = {str(each.name): each for each in spec.templates or []}
     entry = templates.get(str(spec.entrypoint))
+    if entry:
+        _mark_queued_steps(runbook, _reached(templates, entry))
     if run_mutex and entry and _asks_for_approval(templates, entry):
         # The mutex of a workflow cannot be released before it ends, so each part beside an approval takes it itself.
         for parent, call in _beside_approvals(templates, entry):
@@ -82,6 +87,15 @@ def add_locks(runbook: Declaration, spec: WorkflowSpec) -> None:
         _lock_work(templates, entry, locks)
         _wait_for_repairs(templates, entry, locks)
     spec.templates = list(templates.values())
+
+
+def _mark_queued_steps(runbook: Declaration, reached: Sequence[Template]) -> None:
+    """Make the steps wait for a rollback that outlasts one of their mutexes (:mod:`steps.cluster.locks.queue`)."""
+    mutexes = [name for name in (runbook.lock.run, runbook.lock.work) if name and name in (BACKUP.run, REPAIR.run)]
+    for template in reached:
+        # A rollback step never waits.
+        if mutexes and has_target(template) and template.name != drill_undo.name:
+            add_variables(template, {MUTEXES: ",".join(mutexes)})
 
 
 def _new_entrypoint(spec: WorkflowSpec, entry: Template, parameters: Sequence[models.Parameter]) -> Template:

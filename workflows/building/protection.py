@@ -7,12 +7,11 @@ a global output, which all later steps read. A runbook that has its own approval
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 
 from hera.workflows import WorkflowTemplate
 from hera.workflows.models import (
     Arguments,
-    EnvVar,
     Inputs,
     Outputs,
     ParallelSteps,
@@ -29,7 +28,7 @@ from steps.core.outputs import OUTPUTS
 from steps.core.runbook import Declaration
 from steps.drills.approval import drill_approval
 from workflows.building.approval import APPROVAL, approval_of
-from workflows.building.containers import internal_output, internal_value
+from workflows.building.containers import add_variables, has_target, internal_output, internal_value
 
 _APPROVED_AT, _CAN_ASK = "approved-at", "can-ask"
 _ENVIRONMENT = {
@@ -58,10 +57,10 @@ def add_protection(declaration: Declaration, spec: WorkflowSpec) -> None:
     if templates.get(APPROVAL) in reached:
         # Check only the step that makes the change. The preflight precedes the approval, and reports change nothing.
         position = reached.index(templates[APPROVAL])
-        checked = [each for each in reached[position:] if _has_target(each)][:1]
-        planning = [each for each in reached[:position] if _has_target(each)]
+        checked = [each for each in reached[position:] if has_target(each)][:1]
+        planning = [each for each in reached[:position] if has_target(each)]
     else:
-        checked = [each for each in templates.values() if each in reached and _has_target(each)]
+        checked = [each for each in templates.values() if each in reached and has_target(each)]
         if not checked:
             return
         planning = checked
@@ -77,7 +76,7 @@ def add_protection(declaration: Declaration, spec: WorkflowSpec) -> None:
     for template in planning:
         _add_output(template, internal_output(approved_plan.REQUESTED))
     if answer := templates.get(str(drill_approval.name)):
-        _add_variables(answer, {approved_plan.VARIABLE: internal_value(approved_plan.REQUESTED)})
+        add_variables(answer, {approved_plan.VARIABLE: internal_value(approved_plan.REQUESTED)})
         _add_output(answer, internal_output(approved_plan.APPROVED))
     answered = ValueFrom(parameter="{{steps.form.finishedAt}}")
     approved_at = Parameter(name=_APPROVED_AT, global_name=_APPROVED_AT, value_from=answered)
@@ -96,12 +95,6 @@ def _reached(templates: Templates, template: Template) -> Iterator[Template]:
             yield from _reached({key: each for key, each in templates.items() if each is not template}, templates[name])
 
 
-def _has_target(template: Template) -> bool:
-    """Return whether a template runs a step that has the options `--namespace` and `--cluster`."""
-    options = {argument.partition("=")[0] for argument in (template.container and template.container.args) or []}
-    return {"--namespace", "--cluster"} <= options
-
-
 def _approval_templates(name: str, working: Template) -> Templates:
     """Return the templates of the form. They use the image of `working`, which may be in a private registry."""
     with WorkflowTemplate(name=name) as scratch:
@@ -115,15 +108,9 @@ def _approval_templates(name: str, working: Template) -> Templates:
 
 def _add_check(template: Template) -> None:
     assert template.inputs
-    _add_variables(template, _ENVIRONMENT)
+    add_variables(template, _ENVIRONMENT)
     template.inputs.parameters = [*(template.inputs.parameters or []), Parameter(name=_CAN_ASK, value="false")]
     _add_output(template, Parameter(name=ASKS, value_from=ValueFrom(path=f"{OUTPUTS}/{ASKS}", default="false")))
-
-
-def _add_variables(template: Template, variables: Mapping[str, str]) -> None:
-    assert template.container
-    added = [EnvVar(name=name, value=value) for name, value in variables.items()]
-    template.container.env = [*(template.container.env or []), *added]
 
 
 def _add_output(template: Template, output: Parameter) -> None:
@@ -136,7 +123,7 @@ def _ask_first(templates: Templates, template: Template) -> None:
     for index, group in enumerate(template.steps or []):
         step = group.root[0]
         called = templates.get(step.template or "")
-        if called is None or not any(map(_has_target, _reached(templates, called))):
+        if called is None or not any(map(has_target, _reached(templates, called))):
             continue
         if called.container and not step.when:
             _ask_after(templates, template, index)

@@ -284,6 +284,8 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster}
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:

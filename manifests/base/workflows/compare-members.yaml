@@ -116,6 +116,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster}
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:

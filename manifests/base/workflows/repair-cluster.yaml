@@ -210,6 +210,8 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_MUTEXES
+            value: change-{cluster}
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -410,6 +412,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: change-{cluster}
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:

@@ -369,6 +369,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -649,6 +651,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -866,6 +870,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -969,6 +975,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -1240,6 +1248,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:

@@ -125,6 +125,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:

@@ -55,7 +55,20 @@ def is_over(workflow: Object) -> bool:
 
 def has_not_started(workflow: Object) -> bool:
     """Return whether a run has yet to start, because Argo's controller has not seen it or it is waiting for a lock."""
-    return phase_of(workflow) in ("", "Pending") and not nodes_of(workflow)
+    nodes = nodes_of(workflow).values()
+    if not nodes:
+        return phase_of(workflow) in ("", "Pending")
+    has_pods = any(node.get("type") == "Pod" and not _waits_for_lock(node) for node in nodes)
+    return any(map(_waits_for_lock, nodes)) and not has_pods and not is_over(workflow)
+
+
+def lock_wait_message(workflow: Object) -> str:
+    """Return Argo's message about the lock for which one of a run's steps waits, or an empty string."""
+    return next((str(node.get("message") or "") for node in nodes_of(workflow).values() if _waits_for_lock(node)), "")
+
+
+def _waits_for_lock(node: Object) -> bool:
+    return node.get("phase") == "Pending" and bool((node.get("synchronizationStatus") or {}).get("waiting"))
 
 
 def nodes_of(workflow: Object) -> dict[str, Object]:

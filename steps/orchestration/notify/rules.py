@@ -37,7 +37,7 @@ PENDING, PENDING_FOR_LOCK = timedelta(minutes=10), timedelta(hours=3)
 """Time after which a pending run is reported as stuck.
 
 `PENDING_FOR_LOCK` applies to runs that are waiting for a lock. It is longer, because the run that holds the lock may
-wait up to two hours for approval.
+restore or back up a large cluster.
 """
 
 STEADY = timedelta(minutes=10)

@@ -22,6 +22,7 @@ from steps.clients.kube.workflows import (
     FAILED,
     artifact_key,
     is_over,
+    lock_wait_message,
     phase_of,
     resume_patch,
     running_steps,
@@ -306,7 +307,7 @@ def _activity(workflow: Object) -> str:
         return f"waiting for approval: tiphys resume {workflow['metadata']['name']} -p approve=YES|NO"
     if steps := running_steps(workflow):
         return ", ".join(steps)
-    message = str((workflow.get("status") or {}).get("message") or "")
+    message = lock_wait_message(workflow) or str((workflow.get("status") or {}).get("message") or "")
     return message or (phase_of(workflow) or "Pending").lower()
 
 

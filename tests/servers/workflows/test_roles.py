@@ -14,7 +14,7 @@ from steps.backups.scratch.cluster import create_or_resume
 from steps.clients.kube.api import CLUSTER_WIDE
 from steps.cluster.client import RESOURCES, Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
-from steps.core.runbook import declarations, runbook_modules
+from steps.core.runbook import BACKUP, REPAIR, declarations, runbook_modules
 from steps.runbooks.reap.step import reap
 from tests.help import PROJECT
 from tests.help.backups.scratch import NAMESPACE, claim, order, workflow
@@ -151,6 +151,10 @@ USED_BY_EVERY_CHANGE = [
 """The modules that run under the account of every runbook that changes a cluster."""
 for shared in USED_BY_EVERY_CHANGE:
     ACCOUNTS_BY_MODULE[shared] += sorted({each.account for each in declarations().values() if each.changes})
+ACCOUNTS_BY_MODULE["cluster/locks/queue.py"] = [
+    each.account for each in declarations().values() if {each.lock.run, each.lock.work} & {BACKUP.run, REPAIR.run}
+]
+ACCOUNTS_BY_MODULE["orchestration/frame/change.py"] = [each.account for each in declarations().values() if each.changes]
 
 VARIABLES = {
     ("backups/catalog/foreign_dumps", "PLURAL"): ["mysqlbackups"],

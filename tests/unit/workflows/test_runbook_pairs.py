@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from eventsources.triggerable import APPLICATION, BRAKES, INTERNAL_LABEL, LOSSES, triggerable
-from steps.clients.kube.workflows import resume_patch, suspended_nodes
+from steps.clients.kube.workflows import has_not_started, lock_wait_message, resume_patch, suspended_nodes
 from steps.core.runbook import Declaration, Disruption, declarations, lock_owner, priority_of
 from steps.drills.faults.registry import FAULTS
 from tests.help import PROJECT
@@ -202,6 +202,18 @@ def test_drill_releases_the_cluster_lock_before_a_queued_repair_starts() -> None
     assert drill.works and not switch.works
     drill.finish()
     assert switch.works
+
+
+@pytest.mark.parametrize("name", ["backup", "rolling-restart", "failover-drill", "switch-primary"])
+def test_queued_run_counts_as_not_started(name: str) -> None:
+    world = new_world()
+    first, queued = Run(world, "scale-cluster"), Run(world, name)
+    assert first.works and not queued.works
+    assert not has_not_started(first.workflow)
+    assert has_not_started(queued.workflow)
+    assert "Waiting for" in (lock_wait_message(queued.workflow) or queued.status["message"])
+    first.finish()
+    assert queued.works and not has_not_started(queued.workflow)
 
 
 def test_every_fault_belongs_to_a_runbook_with_a_rollback() -> None:

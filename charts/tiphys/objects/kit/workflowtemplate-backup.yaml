@@ -285,6 +285,8 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster}
         image: '@IMAGE@'
         resources:
           limits:

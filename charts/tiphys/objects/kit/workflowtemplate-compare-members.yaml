@@ -117,6 +117,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster}
         image: '@IMAGE@'
         resources:
           limits:

@@ -341,6 +341,8 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:
@@ -557,6 +559,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:

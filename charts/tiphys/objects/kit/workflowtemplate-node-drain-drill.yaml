@@ -377,6 +377,8 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:
@@ -614,6 +616,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:

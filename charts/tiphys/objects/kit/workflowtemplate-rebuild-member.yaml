@@ -111,6 +111,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_MUTEXES
+            value: change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:
@@ -220,6 +222,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:

@@ -211,6 +211,8 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_MUTEXES
+            value: change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:
@@ -411,6 +413,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:

@@ -370,6 +370,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:
@@ -650,6 +652,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:
@@ -867,6 +871,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:
@@ -970,6 +976,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:
@@ -1241,6 +1249,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: cluster-{cluster},change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:

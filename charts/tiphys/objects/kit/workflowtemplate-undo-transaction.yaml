@@ -252,6 +252,8 @@ spec:
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+          - name: TIPHYS_MUTEXES
+            value: change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:
@@ -531,6 +533,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_MUTEXES
+            value: change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:

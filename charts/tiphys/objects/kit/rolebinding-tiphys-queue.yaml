@@ -1,0 +1,46 @@
+# Rendered by `tiphys render` from the source of manifests/base; do not change this file.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tiphys-queue
+  labels:
+    app.kubernetes.io/part-of: tiphys
+  namespace: '@NAMESPACE@'
+roleRef:
+  kind: Role
+  name: tiphys-queue
+  apiGroup: rbac.authorization.k8s.io
+subjects:
+  - kind: ServiceAccount
+    name: tiphys-backups
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-comparisons
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-config
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-credentials
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-drains
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-rebuilds
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-repairs
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-resizes
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-resources
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-runbooks
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-upgrades
+    namespace: '@NAMESPACE@'

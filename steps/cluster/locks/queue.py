@@ -1,0 +1,54 @@
+"""Lets a queued run wait for the rollback of the run before it.
+
+A run that can wait for approval releases its Argo mutex before its exit handler starts. The next run then has the
+mutex while the cluster is still locked. The exit handler does not queue for the mutex, so that nothing delays it.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection
+from contextlib import suppress
+
+from steps.clients.kube.workflows import is_over
+from steps.cluster import client
+from steps.cluster.client import Kube
+from steps.cluster.locks.record import ClusterLock, read_annotation
+from steps.core.errors import StepError
+from steps.core.log import log
+from steps.core.polling import poll
+from steps.core.runbook import Declaration, lock_owner
+
+POLL_SECONDS = 2.0
+
+
+def wait_for_rollback(namespace: str, cluster: str, mutexes: Collection[str]) -> None:
+    """Wait while the cluster is locked by a run that has released one of `mutexes` and is still rolling back.
+
+    The wait ends after that runbook's `rollback_seconds`, or at an error. The step then makes its own checks.
+    """
+    with suppress(StepError):
+        kube = client.connect(namespace)
+        lock = _lock_of_active_run(kube, cluster)
+        if lock is None:
+            return
+        owner = lock_owner(lock.fault) or Declaration(name=lock.fault)
+        if owner.lock.run not in mutexes:
+            return
+        log("rollback-awaited", cluster=cluster, run=lock.workflow, limit_seconds=owner.rollback_seconds)
+        for _ in poll(owner.rollback_seconds, interval=POLL_SECONDS):
+            if _lock_of_active_run(kube, cluster) is None:
+                return
+
+
+def _lock_of_active_run(kube: Kube, cluster: str) -> ClusterLock | None:
+    """Return the cluster lock if another workflow holds it and can still release it by itself."""
+    lock = read_annotation(kube.cluster(cluster))
+    if lock is None or lock.workflow in ("", os.environ.get("TIPHYS_WORKFLOW")):
+        return None
+    if lock.waiting_for:
+        return None  # That rollback waits for a member, which the queued run may be about to rebuild.
+    holder = kube.find("workflows", lock.workflow)
+    if holder is None or is_over(holder):
+        return None
+    return lock

@@ -1,0 +1,217 @@
+"""Tests of the frame with a small runbook that labels a cluster, against a real API server."""
+
+import json
+from dataclasses import dataclass
+
+import pytest
+from click.testing import CliRunner
+
+from steps.cluster import options as shared
+from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.locks.record import ClusterLock
+from steps.cluster.policy import approved_plan, protection
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.core.declare import MUTEXES, option_field, parameter, step
+from steps.core.errors import StepError, Temporary
+from steps.core.outputs import UNCHANGED
+from steps.core.polling import use_clock
+from steps.core.runbook import BACKUP, REPAIR, Declaration
+from steps.orchestration.frame.change import Change, Plan
+from tests.help.backups.scratch import workflow
+from tests.help.runbooks.reap import kube as kube  # Imported as a pytest fixture.
+from tests.help.waiting import FastClock
+
+RUN = "paint-1"
+FAILURES = {}
+"""The error that each phase raises, by the name of the phase."""
+
+
+def color_of(kube):
+    return kube.cluster("demo").labels.get("color")
+
+
+def set_color(kube, color):
+    kube.patch_cluster("demo", {"metadata": {"labels": {"color": color}}})
+
+
+def fail_in(phase):
+    if phase in FAILURES:
+        raise FAILURES[phase]
+
+
+def restore_color(kube, cluster, lock):
+    fail_in("roll_back")
+    set_color(kube, lock.previous_state["color"])
+    return "The old color was restored."
+
+
+@dataclass(frozen=True, kw_only=True)
+class PaintOptions(shared.RunOptions):
+    dry_run: bool = option_field(shared.dry_run)
+
+
+@dataclass(frozen=True)
+class PaintOutputs:
+    summary: str = parameter("Summary.")
+
+
+class Paint(Change):
+    declaration = Declaration(name="paint", cluster_lock=True, rollback=f"{__name__}:restore_color")
+
+    def plan(self):
+        color = color_of(self.kube)
+        return Plan(
+            actions=[f"replace {color} with blue"],
+            nothing_to_do="The cluster is blue." if color == "blue" else "",
+            state={"color": color},
+        )
+
+    def apply(self):
+        set_color(self.kube, "blue")
+        fail_in("apply")
+
+    def verify(self):
+        fail_in("verify")
+
+    def outputs(self, summary):
+        return PaintOutputs(summary or f"The cluster is {color_of(self.kube)}.")
+
+
+@step("paint", "change")
+def paint(options: PaintOptions) -> PaintOutputs:
+    return Paint(options).run()
+
+
+@pytest.fixture(autouse=True)
+def cluster(kube):
+    FAILURES.clear()
+    kube.create("innodbclusters", new_cluster("demo", ClusterRequest(3, 1)))
+    set_color(kube, "red")
+
+
+@pytest.fixture
+def run(tmp_path_factory):
+    def invoke(*arguments, **environment):
+        folder = tmp_path_factory.mktemp("outputs")
+        environment |= {"STEP_OUTPUTS": str(folder), "TIPHYS_WORKFLOW": RUN}
+        target = ["--namespace=tiphys", "--cluster=demo", f"--workflow={RUN}"]
+        result = CliRunner().invoke(paint, [*target, *arguments], env=environment, catch_exceptions=False)
+        result.outputs = {file.name: file.read_text() for file in folder.iterdir()}
+        result.events = [json.loads(line)["event"] for line in result.stderr.splitlines() if line.startswith("{")]
+        return result
+
+    return invoke
+
+
+def holders(kube):
+    lock = cluster_lock.read(kube.cluster("demo"))
+    assert [entry.lock for entry in journal.entries(kube)] == ([lock] if lock else [])
+    return [lock.workflow] if lock else []
+
+
+def test_change_is_applied_and_a_repetition_has_nothing_to_do(kube, run):
+    assert run().exit_code == 0
+    assert (color_of(kube), holders(kube)) == ("blue", [])
+    version = kube.cluster("demo").resource_version
+    assert run().outputs == {"summary": "The cluster is blue."}
+    assert kube.cluster("demo").resource_version == version
+
+
+def test_dry_run_shows_the_plan_and_writes_nothing(kube, run):
+    version = kube.cluster("demo").resource_version
+    assert "1. replace red with blue" in run("--dry-run=true").outputs["summary"]
+    assert kube.cluster("demo").resource_version == version
+
+
+@pytest.mark.parametrize("phase", ["apply", "verify"])
+def test_failure_is_rolled_back(kube, run, phase):
+    FAILURES[phase] = StepError("The paint ran out.")
+    result = run()
+    assert "The paint ran out. The old color was restored." in result.stderr
+    assert result.outputs == {"summary": "The cluster is red."}
+    assert holders(kube) == []
+
+
+def test_retry_resumes_with_the_state_of_the_first_plan(kube, run):
+    FAILURES["apply"] = Temporary("The API server is down.")
+    assert run().exit_code == 75
+    assert (color_of(kube), holders(kube)) == ("blue", [RUN])
+    FAILURES["apply"] = StepError("The paint ran out.")
+    assert "run-resumed" in run().events
+    assert (color_of(kube), holders(kube)) == ("red", [])
+
+
+def test_retry_continues_an_incomplete_rollback_instead_of_the_change(kube, run):
+    FAILURES.update(verify=StepError("The paint ran out."), roll_back=StepError("No answer."))
+    assert "The rollback is incomplete" in run().stderr
+    assert holders(kube) == [RUN]
+    FAILURES.clear()
+    result = run()
+    assert result.exit_code != 0 and "The paint ran out." in result.stderr
+    assert (color_of(kube), holders(kube)) == ("red", [])
+
+
+@pytest.mark.parametrize("arguments", [(), ("--dry-run=maybe",)])
+def test_refusal_tells_the_exit_handler_that_nothing_has_changed(kube, run, arguments):
+    cluster_lock.acquire(kube, "demo", ClusterLock("other", "set-config", cluster_lock.now()))
+    result = run(*arguments)
+    assert result.exit_code == (2 if arguments else 10)
+    assert result.outputs[UNCHANGED] == "true"
+    assert (color_of(kube), holders(kube)) == ("red", ["other"])
+
+
+@pytest.mark.parametrize(("color_meanwhile", "exit_code", "color"), [("red", 0, "blue"), ("green", 10, "green")])
+def test_approval_covers_only_the_plan_that_was_shown(kube, run, color_meanwhile, exit_code, color):
+    kube.patch_cluster("demo", {"metadata": {"labels": {"tiphys.dev/protected": "on"}}})
+    asked = run(**{protection.CAN_ASK: "true"}).outputs
+    assert asked[protection.ASKS] == "true" and "replace red with blue" in asked["summary"]
+    assert (color_of(kube), holders(kube)) == ("red", [])
+
+    set_color(kube, color_meanwhile)
+    approval = {protection.APPROVED_AT: cluster_lock.now(), approved_plan.VARIABLE: asked[approved_plan.REQUESTED]}
+    assert run(**{protection.CAN_ASK: "true"}, **approval).exit_code == exit_code
+    assert (color_of(kube), holders(kube)) == (color, [])
+
+
+class RollbackClock(FastClock):
+    """A clock during whose third sleep the other run releases its lock."""
+
+    def __init__(self, kube):
+        super().__init__()
+        self.kube = kube
+        self.sleeps = 0
+
+    def sleep(self, seconds):
+        super().sleep(seconds)
+        self.sleeps += 1
+        if self.sleeps == 3:
+            cluster_lock.release(self.kube, "demo", "other")
+
+
+@pytest.mark.parametrize(
+    ("mutex", "phase", "state", "arguments", "waits"),
+    [
+        pytest.param(BACKUP.run, "Running", {}, (), True, id="rolling back"),
+        pytest.param(REPAIR.run, "Running", {}, (), False, id="a repair outranks it"),
+        pytest.param(BACKUP.run, "Failed", {}, (), False, id="ended"),
+        pytest.param(BACKUP.run, None, {}, (), False, id="deleted"),
+        pytest.param(BACKUP.run, "Running", {"waiting_for": ["demo-1"]}, (), False, id="needs a member"),
+        pytest.param(BACKUP.run, "Running", {}, ("--dry-run=true",), False, id="dry run"),
+    ],
+)
+def test_queued_run_waits_for_the_rollback_of_the_run_before_it(kube, run, mutex, phase, state, arguments, waits):
+    if phase:
+        workflow(kube, "other", phase)
+    cluster_lock.acquire(kube, "demo", ClusterLock("other", "set-config", cluster_lock.now(), state))
+    with use_clock(RollbackClock(kube)):
+        result = run(*arguments, **{MUTEXES: mutex})
+    assert ("rollback-awaited" in result.events) is waits
+    assert (result.exit_code, color_of(kube)) == ((0, "blue") if waits else (10, "red"))
+
+
+def test_wait_for_a_rollback_is_limited(kube, run):
+    workflow(kube, "other")
+    cluster_lock.acquire(kube, "demo", ClusterLock("other", "rolling-restart", cluster_lock.now()))
+    with use_clock(FastClock()):
+        result = run(**{MUTEXES: BACKUP.run})
+    assert result.exit_code == 10 and "locked by workflow 'other'" in result.stderr
