@@ -12,6 +12,7 @@ from pathlib import Path
 import click
 
 from steps.core.termination import skip_collection_at_exit
+from tiphys.target import naming_target
 
 PLATFORM = "tiphys.commands.platform"
 RUNS = "tiphys.commands.runs"
@@ -58,7 +59,8 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
 }
 """The subcommands under each heading of `tiphys --help`, with their modules and summaries.
 
-To add a subcommand, create its module and add an entry here.
+To add a subcommand, create its module and add an entry here. If it can change something, also list it in
+:mod:`tiphys.target`.
 """
 
 COMMANDS = {name: entry for commands in GROUPS.values() for name, entry in commands.items()}
@@ -86,7 +88,7 @@ class LazyGroup(click.Group):
         attributes = (cmd_name, cmd_name.replace("-", "_"), f"{cmd_name.replace('-', '_')}_command")
         for attribute in attributes:
             if isinstance(command := getattr(module, attribute, None), click.Command):
-                return command
+                return naming_target(command, cmd_name)
         raise click.ClickException(f"{module_name} has no click command {cmd_name}: this is a bug")
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

@@ -53,7 +53,7 @@ def test_the_installed_demo_runs_in_an_empty_folder_with_all_its_ports_taken(tmp
         finally:
             platform.tiphys("down")
     print(done.stdout)
-    assert (done.returncode, done.stderr, left) == (0, "", [])
+    assert (done.returncode, done.stderr, left) == (0, f"Using local platform {platform.home}\n", [])
     lines = done.stdout.splitlines()
     assert len(lines) < 40 and max(map(len, lines)) <= 80
     (page,) = empty.glob("out/*/report.html")

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -42,6 +43,15 @@ class Address:
     platform: Settings | None
     namespace: str | None
     by_environment: bool = False
+
+    def context_and_namespace(self) -> tuple[str, str]:
+        """Read the current context's name and the selected namespace, without logging in."""
+        from kubernetes import config
+
+        loader: Any = config
+        _, active = loader.list_kube_config_contexts(config_file=self.kubeconfig and str(self.kubeconfig))
+        selected = self.namespace or (active.get("context") or {}).get("namespace") or NAMESPACE
+        return active["name"], safe(selected, "namespace")
 
 
 def address(kubeconfig: str | None, namespace: str | None) -> Address:
@@ -103,19 +113,17 @@ class Cluster:
             raise ToolError(f"there is no kubeconfig{f' {file}' if file else ''}; {hint}")
         try:
             loader.load_kube_config(config_file=file, client_configuration=settings)
-            _, active = loader.list_kube_config_contexts(config_file=file)
+            _, self.namespace = where.context_and_namespace()
         except (config.ConfigException, OSError, ValueError) as error:
             raise ToolError(f"the kubeconfig {path} cannot be read: {str(error).rstrip('.')}; {hint}") from error
         except (YAMLError, TypeError, AttributeError, KeyError) as error:
             # The Kubernetes client raises these errors if the file is empty or is not a kubeconfig.
             raise ToolError(f"{path} is not a valid kubeconfig; {hint}") from error
-        selected = where.namespace or (active.get("context") or {}).get("namespace") or NAMESPACE
-        self.namespace = safe(selected, "namespace")
         self._connection = Connection(settings)
 
     @property
     def host(self) -> str:
-        return self._connection.host
+        return re.sub("://[^/]*@", "://", self._connection.host)  # It is printed, so omit any credentials.
 
     def workflow(self, name: str) -> Object:
         """Return a Workflow. If it does not exist, the NotFound error lists the newest runs."""

@@ -46,7 +46,8 @@ def tiphys(*arguments: str, check: bool = True) -> int:
     result = subprocess.run(command, check=False, env=environment, capture_output=True, text=True)
     if check and result.returncode:
         _, found, error = f"\n{result.stderr}".partition("\nError: ")
-        cause = " ".join(error.split()) if found else result.stderr.strip().rpartition("\n")[2]
+        after_target = result.stderr.partition("\n")[2]
+        cause = " ".join(error.split()) if found else after_target.strip().rpartition("\n")[2]
         raise click.ClickException(f"`tiphys {arguments[0]}` failed: {cause or f'exit code {result.returncode}'}")
     return result.returncode
 

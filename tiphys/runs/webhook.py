@@ -83,6 +83,8 @@ def post(url: str, template: str, values: dict[str, str], *, token: str, key: st
     Raises:
         ToolError: The webhook rejected the request or did not respond.
     """
+    if "@" in url:
+        raise ToolError("the webhook URL must not contain a user name or password; remove them from --url")
     headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json", "Idempotency-Key": key}
     target = f"{url.rstrip('/')}/{template}"
     request = urllib.request.Request(target, json.dumps(values).encode(), headers, method="POST")

@@ -35,7 +35,9 @@ def team(own_api, monkeypatch):
 
 
 def findings(options=""):
-    return {item["check"]: item for item in json.loads(tiphys(f"doctor --json {options}", code=31))["findings"]}
+    target, _, document = tiphys(f"doctor --json {options}", code=31).partition("\n")
+    assert target.startswith("Checking context ")
+    return {item["check"]: item for item in json.loads(document)["findings"]}
 
 
 def suffixed(namespace):

@@ -133,7 +133,7 @@ def test_address_in_use_error_names_the_listening_process(tmp_path: Path) -> Non
     assert refused.returncode == 1
     assert f"Cannot listen on 127.{network}.0.1:6443 for the API server" in refused.stderr
     assert f"process {other.pid} of the platform in {tmp_path / 'neighbour'}" in refused.stderr
-    assert len(refused.stderr.strip().splitlines()) == 1
+    assert len(refused.stderr.strip().splitlines()) == 2, "the target and the error"
     assert of_platform(tmp_path / "home") == []
 
 

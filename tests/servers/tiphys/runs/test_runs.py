@@ -88,7 +88,7 @@ def test_invalid_parameters_are_rejected_before_a_run_is_created(
         pytest.skip("trigger names a run by its key")
     before = set(workflows(platform.home))
     done = call(platform, command, *args)
-    assert done.returncode == 1 and expected in done.stderr and done.stderr.count("\n") == 1
+    assert done.returncode == 1 and expected in done.stderr and done.stderr.count("\n") == 2
     assert set(workflows(platform.home)) == before
 
 
@@ -111,7 +111,7 @@ def test_values_are_validated_with_the_rules_of_the_steps(
 ) -> None:
     pairs = [part for word in args for part in ("-p", word)]
     done = call(platform, *command, "failover-drill", *pairs)
-    assert done.returncode == 1 and expected in done.stderr and done.stderr.count("\n") == 1
+    assert done.returncode == 1 and expected in done.stderr and done.stderr.count("\n") == 2
 
 
 def test_templates_command_lists_templates_and_their_parameters(platform: Settings) -> None:
