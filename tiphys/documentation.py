@@ -11,7 +11,7 @@ import yaml
 from eventsources.triggerable import INTERNAL_LABEL, NARROWED, TARGETS, withheld
 from steps.core.log import events
 from steps.core.outputs import INTERNAL_PREFIX
-from steps.core.runbook import Declaration, declarations
+from steps.core.runbook import PREFLIGHT, Declaration, declarations
 from tiphys.runs.listing import about
 
 PAGE = "../../docs/runbooks.md"
@@ -61,7 +61,7 @@ def runbooks_page(manifests: Iterable[dict[str, Any]]) -> str:
     """Return the runbook reference in Markdown. It lists the templates by name, then the schedules and log events."""
     by_name = sorted(manifests, key=lambda manifest: str(manifest["metadata"]["name"]))
     templates = [manifest for manifest in by_name if manifest["kind"] == "WorkflowTemplate"]
-    parts = [_HEAD, _RULES + "".join(_rules(each) for each in map(_listed, templates) if each)]
+    parts = [_HEAD, _RULES + "".join(_rules(each) for each in map(_listed, templates) if each), _lists(templates)]
     parts += [_template(manifest) for manifest in templates]
     schedules = [_schedule(manifest) for manifest in by_name if manifest["kind"] == "CronWorkflow"]
     if schedules:
@@ -115,11 +115,33 @@ def _rules(runbook: Declaration) -> str:
         ", ".join(runbook.changes),
         ", ".join(dict.fromkeys(each.value for each in runbook.disruptions.values())),
         "yes" * bool(runbook.rollback),
-        runbook.dry_run,
+        "yes" if runbook.dry_run == PREFLIGHT else runbook.dry_run,
         "yes" * runbook.approval,
         f"`{runbook.account}`",
     ]
     return f"| {' | '.join(cell or 'no' for cell in cells)} |\n"
+
+
+def _lists(templates: list[dict[str, Any]]) -> str:
+    """Return the lists of runbooks to which other pages link, instead of repeating them."""
+    rows: dict[str, list[str]] = {}
+    for manifest in filter(_listed, templates):
+        runbook = declarations()[manifest["metadata"]["name"]]
+        defaults = {p["name"]: p.get("value") for p in manifest["spec"]["arguments"]["parameters"]}
+        outputs = [p for t in manifest["spec"]["templates"] for p in t.get("outputs", {}).get("parameters", [])]
+        properties = {
+            "are dry runs by default": defaults.get("dry-run") == "true",
+            "have no dry run": not runbook.dry_run,
+            "need approval in production": runbook.approval,
+            "need approval only on a protected cluster": runbook.needs_approval and not runbook.approval,
+            "webhooks and GitHub can start": runbook.webhook is not None,
+            "webhooks and GitHub cannot start": runbook.webhook is None,
+            "can change the spec, and have the output `git-change`": any(p["name"] == "git-change" for p in outputs),
+        }
+        for label, applies in properties.items():
+            rows.setdefault(label, []).extend([f"`{runbook.name}`"] if applies else [])
+    lines = [f"| {label} | {', '.join(names)} |\n" for label, names in rows.items()]
+    return "## Runbooks by property\n\n| runbooks that | names |\n| --- | --- |\n" + "".join(lines)
 
 
 def _template(manifest: dict[str, Any]) -> str:

@@ -141,7 +141,8 @@ def rights_page(objects: Iterable[Object], overlays: Mapping[str, int]) -> str:
         "| --- | --- |",
         *(f"| `{name}` | {count} |" for name, count in sorted(overlays.items())),
         "",
-        *(_section(account, manifests) for account in accounts),
+        _broad_permissions(accounts, manifests),
+        *(_section(account, manifests, set(accounts) - {account}) for account in accounts),
     ]
     return "\n".join(parts)
 
@@ -153,15 +154,30 @@ def _row(account: str, rights: list[Right]) -> str:
     return f"| [`{account}`](#{account}) | {namespaced} | {cluster_wide} | {roles} |"
 
 
-def _section(account: str, objects: list[Object]) -> str:
+def _broad_permissions(accounts: list[str], objects: list[Object]) -> str:
+    """Return the accounts that can change, delete or enter every object of a kind."""
+    holders: dict[str, dict[str, None]] = {}
+    for account in accounts:
+        for right in rights_of(account, objects):
+            changes = right.verb in ("patch", "update", "delete") or (right.verb == "create" and "/" in right.resource)
+            if changes and not right.names and right.role != "tiphys-executor":
+                scope = " (cluster-wide)" if right.everywhere else ""
+                holders.setdefault(f"`{right.resource}`{scope} | {right.verb}", {})[f"`{account}`"] = None
+    rows = [f"| {permission} | {', '.join(names)} |\n" for permission, names in sorted(holders.items())]
+    return "## Broad permissions\n\n| any object of | verb | ServiceAccounts |\n| --- | --- | --- |\n" + "".join(rows)
+
+
+def _section(account: str, objects: list[Object], other_accounts: set[str]) -> str:
     rights = rights_of(account, objects)
     used_by = ", ".join(users(account, objects)) or "no object in the base"
     lines = [f"## {account}", "", f"Used by {used_by}.", ""]
     if not rights:
         return "\n".join([*lines, "It has no permissions.", ""])
+    if shared := sorted({right.role for right in rights} & other_accounts):
+        lines += [f"It also has the roles {', '.join(f'[`{role}`](#{role})' for role in shared)}.", ""]
     lines += ["| scope | resource | names | verbs | role |", "| --- | --- | --- | --- | --- |"]
     grouped: dict[tuple[bool, str, str, tuple[str, ...], str], list[str]] = {}
-    for right in rights:
+    for right in (each for each in rights if each.role not in shared):
         grouped.setdefault((right.everywhere, right.group, right.resource, right.names, right.role), []).append(
             right.verb
         )

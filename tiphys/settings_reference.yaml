@@ -16,7 +16,7 @@
       `allowed` permits drills, and `forbidden` refuses them. **`deploy-cluster` sets `allowed`** unless you pass
       `drills=forbidden`.
     tiphys.dev/environment: >-
-      `production` (`prod`), `staging`, `test` or `development` (`dev`). In production, drills and repairs need an
+      `production` (`prod`), `staging`, `test` or `development` (`dev`). In production, some runbooks need an
       [approval](safety.md#approval).
     tiphys.dev/protected: >-
       Any value other than `off`, `false` or `no` makes [every change](safety.md#protected-clusters) need an approval.
@@ -277,6 +277,7 @@
     TIPHYS_CAN_ASK: Whether the template can show the approval form.
     TIPHYS_APPROVED_AT: The time of the run's latest approval.
     TIPHYS_RUN_SECONDS: The seconds since the run started.
+    TIPHYS_PLAN: Digests of the plan that awaits approval or was approved.
     TIPHYS_RESTORE: The parameters of a restore, for the step that creates its cluster.
     TIPHYS_ROLLBACK: The rollback function of your own runbook.
     TIPHYS_ROLLBACK_PATH: The folder that contains its module.

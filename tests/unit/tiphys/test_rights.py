@@ -44,6 +44,7 @@ def test_permission_granted_by_two_roles_counts_once() -> None:
     assert "| [`one`](#one) | 5 | 1 | `again`, `named`, `nodes`, `read` |" in page
     assert "| [`idle`](#idle) | 0 | 0 | none |" in page and "It has no permissions." in page
     assert "| namespace | `secrets` | `key` | get | `named` |" in page
+    assert "| --- |\n| `nodes` (cluster-wide) | patch | `one` |\n\n" in page, "the only broad permission"
     assert "Used by Sensor `bell`, `drill`." in page
     assert f"| all | {len(OBJECTS)} |" in page and "| `large` | 99 |" in page
 
