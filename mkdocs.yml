@@ -56,6 +56,7 @@ nav:
       - kustomize.md
       - teams.md
       - s3.md
+      - shared-bucket.md
       - tls.md
       - upgrade.md
   - Back up:

@@ -353,7 +353,7 @@ def _remarks(request: VerificationRequest, objects: ObjectsResult | None, checks
     if request.mode == "full" and not request.questions:
         found.append(
             "No user-defined queries were run. To check the data itself, create a ConfigMap "
-            f"{request.cluster}-verify-queries (docs/backups.md#your-own-queries)."
+            f"{request.cluster}-verify-queries (docs/verify.md#your-own-queries)."
         )
     if request.mode == "objects":
         found.append(

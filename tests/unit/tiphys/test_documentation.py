@@ -4,6 +4,7 @@ import ast
 import re
 import shlex
 from collections.abc import Iterator
+from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,7 @@ import yaml
 from tests.help import PROJECT
 from tiphys.cli import cli
 from tiphys.documentation import runbooks_page, settings_page
+from tiphys.install import upstream
 
 FOLDERS = (
     "bench",
@@ -232,3 +234,37 @@ def test_messages_quoted_in_troubleshooting_exist_in_the_source() -> None:
     quotes.discard("too many open files")  # This message comes from the operating system, not from Tiphys.
     assert quotes
     assert [quote for quote in sorted(quotes) if any(part.strip() not in strings for part in quote.split("..."))] == []
+
+
+def test_architecture_example_is_taken_from_the_source() -> None:
+    files = [*(PROJECT / "steps/runbooks/rolling_restart").glob("*.py"), PROJECT / "workflows/rolling_restart.py"]
+    source = "\n".join(file.read_text() for file in files)
+    blocks = re.findall(r"```python\n(.*?)```", (PROJECT / "docs/architecture.md").read_text(), re.DOTALL)
+    lines = [line.strip().removesuffix(" ...") for block in blocks for line in block.splitlines()]
+    assert blocks and [line for line in lines if line not in source and "..." not in line] == []
+
+
+def test_readme_has_the_required_versions_and_the_current_image_tag() -> None:
+    readme = (PROJECT / "README.md").read_text()
+    oldest = {"Kubernetes": upstream.KUBERNETES_OLDEST, **{part.name: part.oldest for part in upstream.ALL}}
+    for name, numbers in oldest.items():
+        assert re.search(rf"{name}[^|]* \| {'.'.join(map(str, numbers))}\+ ", readme), name
+    assert set(re.findall(r"tiphys-step:(\S+)", readme)) == {version("tiphys")}
+
+
+def test_figures_in_the_readme_are_those_of_the_benchmarks() -> None:
+    def seconds(text: str) -> set[float]:
+        return {round(float(number), 1) for number in re.findall(r"([\d.]+) s\b", text)}
+
+    figures = seconds((PROJECT / "README.md").read_text().partition("## Figures")[2])
+    assert figures and figures <= seconds((PROJECT / "docs/benchmarks.md").read_text())
+
+
+def test_runbooks_are_listed_by_property() -> None:
+    folder = PROJECT / "manifests/base/workflows"
+    manifests = [yaml.safe_load((folder / f"{name}.yaml").read_text()) for name in ("backup", "repair-cluster")]
+    page = runbooks_page(manifests)
+    for label in ("are dry runs by default", "need approval in production", "webhooks and GitHub cannot start"):
+        assert f"| {label} | `repair-cluster` |" in page
+    for label in ("have no dry run", "webhooks and GitHub can start"):
+        assert f"| {label} | `backup` |" in page

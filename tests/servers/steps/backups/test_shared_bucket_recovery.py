@@ -28,7 +28,7 @@ from tests.help.s3.shared_bucket import PREFIX, denial_warnings, prefixed, prune
 from tests.help.waiting import eventually
 from tiphys.clients.s3 import open_bucket
 
-DOCS = PROJECT / "docs" / "prune.md"
+DOCS = PROJECT / "docs" / "shared-bucket.md"
 TABLE = "CREATE TABLE app.t (id INT PRIMARY KEY)"
 
 
