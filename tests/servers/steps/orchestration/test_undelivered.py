@@ -86,7 +86,7 @@ def test_cli_lists_lost_events_with_a_submit_command_and_deletes_them(kube: Kube
     def tiphys(*args: str) -> str:
         done = CliRunner().invoke(cli, ["undelivered", *args])
         assert done.exit_code == 0, done.output
-        return done.output
+        return done.stdout
 
     elsewhere = CliRunner().invoke(cli, ["undelivered"])
     assert elsewhere.exit_code == 1 and "has no Tiphys templates" in elsewhere.output

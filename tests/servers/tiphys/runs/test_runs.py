@@ -326,7 +326,8 @@ def test_empty_or_path_like_name_is_rejected(platform: Settings, command: str) -
     for name in ("", "a/../b"):
         done = call(platform, command, name)
         expected = (f"{name!r} is not a valid ", f"{name!r}: expected the name of a template")
-        assert done.returncode == 1 and done.stderr.startswith(tuple(f"Error: {each}" for each in expected))
+        error = done.stderr.splitlines()[-1]
+        assert done.returncode == 1 and error.startswith(tuple(f"Error: {each}" for each in expected))
     elsewhere = call(platform, command, "x", "-n", "../kube-system")
     assert elsewhere.returncode == 1 and "'../kube-system' is not a valid namespace name" in elsewhere.stderr
 
