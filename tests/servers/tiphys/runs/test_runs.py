@@ -88,7 +88,7 @@ def test_invalid_parameters_are_rejected_before_a_run_is_created(
         pytest.skip("trigger names a run by its key")
     before = set(workflows(platform.home))
     done = call(platform, command, *args)
-    assert done.returncode == 1 and expected in done.stderr and done.stderr.count("\n") == 1
+    assert done.returncode == 1 and expected in done.stderr and done.stderr.count("\n") == 2
     assert set(workflows(platform.home)) == before
 
 
@@ -111,7 +111,7 @@ def test_values_are_validated_with_the_rules_of_the_steps(
 ) -> None:
     pairs = [part for word in args for part in ("-p", word)]
     done = call(platform, *command, "failover-drill", *pairs)
-    assert done.returncode == 1 and expected in done.stderr and done.stderr.count("\n") == 1
+    assert done.returncode == 1 and expected in done.stderr and done.stderr.count("\n") == 2
 
 
 def test_templates_command_lists_templates_and_their_parameters(platform: Settings) -> None:
@@ -326,7 +326,8 @@ def test_empty_or_path_like_name_is_rejected(platform: Settings, command: str) -
     for name in ("", "a/../b"):
         done = call(platform, command, name)
         expected = (f"{name!r} is not a valid ", f"{name!r}: expected the name of a template")
-        assert done.returncode == 1 and done.stderr.startswith(tuple(f"Error: {each}" for each in expected))
+        error = done.stderr.splitlines()[-1]
+        assert done.returncode == 1 and error.startswith(tuple(f"Error: {each}" for each in expected))
     elsewhere = call(platform, command, "x", "-n", "../kube-system")
     assert elsewhere.returncode == 1 and "'../kube-system' is not a valid namespace name" in elsewhere.stderr
 
