@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from hera.workflows import Steps, WorkflowTemplate
+from hera.workflows import WorkflowTemplate
 
-from steps.orchestration.rollback.step import drill_undo
-from steps.runbooks.set_resources.runbook import RUNBOOK
 from steps.runbooks.set_resources.step import set_resources
-from workflows.building.containers import call, container
+from workflows.building.containers import container
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MEASURING
 
@@ -24,17 +22,12 @@ In a cluster of one or two servers, a restart needs `allow-outage`.
 
 
 def build() -> WorkflowTemplate:
-    """Return the `set-resources` template. Its exit handler rolls back an interrupted change."""
     with runbook(
         "set-resources",
         title="Set resources",
         summary="Changes CPU, memory and the buffer pool.",
         description=DESCRIPTION,
         parameters=workflow_parameters([set_resources]),
-        on_exit="afterwards",
     ) as template:
         container(set_resources, size=MEASURING)
-        undo = container(drill_undo, timeout=f"{RUNBOOK.rollback_seconds // 60}m")
-        with Steps(name="afterwards"):
-            call(drill_undo, undo, values={"keep-ledger": "false"})
     return template

@@ -47,12 +47,17 @@ class MeasuredRun:
 
     def record(self, progress: RestartEvent) -> None:
         """Log an event, and record it if it completes an action."""
-        if self.writes is not None and progress.kind in ("restarting", "switching", "routers"):
-            with self.writes.during(_PHASES.get(progress.kind, progress.pod)):
-                pass  # Entering the block starts a measurement phase, which lasts until the next phase starts.
+        if progress.kind in ("restarting", "switching", "routers"):
+            self.start_phase(_PHASES.get(progress.kind, progress.pod))
         progress.write_log()
         if progress.kind in ("restarted", "switched", "routers-ready"):
             self.events.append(progress)
+
+    def start_phase(self, name: str) -> None:
+        """Start a phase of the measurement, which lasts until the next phase starts."""
+        if self.writes is not None:
+            with self.writes.during(name):
+                pass
 
     def measure(self) -> MeasuredImpact | None:
         """Stop the test clients, and store and return their measurements."""
@@ -73,6 +78,8 @@ class MeasuredRun:
             action = f"{event.pod} restarted ({event.previous})"
             if event.kind == "switched":
                 action = f"primary {event.previous} -> {event.pod}"
+            elif event.kind == "routers-ready":
+                action = "Routers replaced"
             lines.append(f"  {action:<40}{event.seconds:6.1f} s{self.downtime_of(event)}")
         return lines
 
@@ -81,7 +88,19 @@ class MeasuredRun:
         total = len({*plan.order, *earlier})
         heading = f"{cluster}: {len(earlier) + len(self.done_now)} of {total} restarted (method {plan.method})"
         skipped = [f"  {pod} had already been restarted" for pod in dict.fromkeys([*plan.done, *earlier])]
-        return "\n".join([heading, *skipped, *self.event_lines(), *self.impact_lines()])
+        return self.summary_after([heading, *skipped])
+
+    def summary_after(self, lines: Sequence[str]) -> str:
+        """Return a summary that begins with `lines`, followed by the completed actions and their impact."""
+        return "\n".join([*lines, *self.event_lines(), *self.impact_lines()])
+
+    def impact_outputs(self) -> dict[str, Any]:
+        """Return the outputs about the test clients' writes, as keyword arguments for a step's outputs."""
+        return {
+            "write_downtime_seconds": self.impact.write_downtime if self.impact else None,
+            "lost_writes": self.impact.lost if self.impact else None,
+            "in_doubt_writes": self.impact.in_doubt if self.impact else None,
+        }
 
     def impact_lines(self) -> list[str]:
         """Return the summary lines about the impact on the test clients."""

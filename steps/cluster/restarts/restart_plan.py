@@ -186,6 +186,12 @@ def outage_notice(pod: str) -> str:
     return f"take the database down until {pod}, its only server, has restarted"
 
 
+def restart_scope(pods: Collection[str], servers: int) -> list[str]:
+    """Return what the approval of a restart covers. The order is left out, because a failover changes it."""
+    outage = ["an outage"] if pods and too_few_servers(servers) else []
+    return [*(f"restart {pod}" for pod in pods), *outage]
+
+
 def reasons_not_to_stop(topology: Topology, pods: Sequence[Object], *, allow_outage: bool = False) -> list[str]:
     """Return the reasons why it is not safe to stop a server now.
 
@@ -226,10 +232,7 @@ class Plan:
         return "; ".join(self.steps()) or "nothing to restart"
 
     def scope(self) -> list[str]:
-        """Return what an approval covers. The order is left out, because a failover changes it."""
-        servers = len(self.order) + len(self.done)
-        outage = ["an outage"] if self.order and servers < 3 else []
-        return [*(f"restart {pod}" for pod in self.order), *outage]
+        return restart_scope(self.order, len(self.order) + len(self.done))
 
     def steps(self) -> list[str]:
         """Return a description of each action, in order."""

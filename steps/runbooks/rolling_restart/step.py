@@ -10,9 +10,9 @@ import click
 from steps.cluster import options as shared
 from steps.cluster.restarts import restart_plan
 from steps.cluster.restarts.election import election_weights
-from steps.cluster.restarts.restart import identities, reasons_not_to_restart, restart
+from steps.cluster.restarts.refusals import restart_refusals
+from steps.cluster.restarts.restart import identities, restart
 from steps.cluster.restarts.restart_plan import Method, RestartOptions, server_instance
-from steps.cluster.restarts.soundness import handover_refusals
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
@@ -97,10 +97,9 @@ class RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutputs
         pending = {server.pod: server for server in servers if server.pod in self.restarts.order}
         original = identities(pending, self.restart_options.method)
         self.restart_options = replace(self.restart_options, original_identities=original)
-        refusals = reasons_not_to_restart(self.snapshot, allow_outage=options.allow_outage)
-        refusals += self.snapshot.cluster_set.switch_refusals(self.cluster)
-        if self.restarts.primary in self.restarts.order and not refusals:
-            refusals = handover_refusals(options.namespace, self.snapshot.topology, self.credentials)
+        refusals = restart_refusals(
+            options.namespace, self.snapshot, self.credentials, pending, allow_outage=options.allow_outage
+        )
         return Plan(
             actions=self.restarts.steps(),
             refusals=refusals,
@@ -132,16 +131,13 @@ class RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutputs
         """Do nothing, because `restart` waits for each member to be ONLINE and caught up."""
 
     def outputs(self, summary: str) -> RollingRestartOutputs:
-        impact = self.impact
         return RollingRestartOutputs(
             restarted=",".join([*self.earlier, *self.done_now]),
-            write_downtime_seconds=impact.write_downtime if impact else None,
-            lost_writes=impact.lost if impact else None,
-            app_downtime_seconds=impact.app_downtime if impact else None,
-            in_doubt_writes=impact.in_doubt if impact else None,
+            app_downtime_seconds=self.impact.app_downtime if self.impact else None,
             new_primary=self.current_primary(),
             since=self.began,
             summary=summary or self.restart_summary(self.cluster, self.restarts, self.earlier),
+            **self.impact_outputs(),
         )
 
 

@@ -67,6 +67,10 @@ class Rollout:
 
     def run(self) -> None:
         """Apply and verify the change. Nothing is rolled back here."""
+        self.apply()
+        self.verify()
+
+    def apply(self) -> None:
         self._check()
         resources = self.change.resources
         if resources is not None:
@@ -89,9 +93,6 @@ class Rollout:
             stop_reason=self._check_pods,
         )
         self._resize(shrink_only=False)
-        self._verify()
-        if self.change.restarts:
-            resume_updates(self.kube, self.cluster)
 
     def _resize(self, *, shrink_only: bool) -> None:
         size = self.change.pool
@@ -119,9 +120,9 @@ class Rollout:
         if reason := self._check_pods():
             raise VerdictAborted(f"Stopped: {reason}.")
 
-    def _verify(self) -> None:
-        """Raise StepError unless all members are ONLINE, and their pods and servers report the new values."""
-        self._check()
+    def verify(self) -> None:
+        """Re-enable rolling updates if all members are ONLINE and have the new values. Otherwise raise StepError."""
+        self._check_pods()
         snapshot = read_cluster(self.kube, self.cluster, self.credentials)
         if not snapshot.topology.is_whole:
             raise StepError(f"The group is degraded after the change: {snapshot.topology.summary()}.")
@@ -138,3 +139,5 @@ class Rollout:
                 f"These changes did not take effect: {'; '.join(missing)}. Check whether an admission webhook or "
                 "another client changes the servers."
             )
+        if self.change.restarts:
+            resume_updates(self.kube, self.cluster)

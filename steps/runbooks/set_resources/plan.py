@@ -10,6 +10,7 @@ from steps.clients.mysql.option_file import rounded, settings_of
 from steps.cluster.config.stored import StoredConfig
 from steps.cluster.health.servers import Server
 from steps.cluster.operator.resources import Resources
+from steps.cluster.restarts.restart_plan import restart_scope
 from steps.core.errors import StepError
 from steps.runbooks.set_resources.buffer_pool import POOL, Pool, config_with_pool
 from steps.runbooks.set_resources.sizes import GIB, MIB, differences, format_amount, parse_pool
@@ -81,6 +82,15 @@ class Change:
         pool = ["resize the buffer pool of each member online, and wait for it"] if self.resizes else []
         pool += ["store the pool's size in spec.mycnf and the ConfigMap"] if self.files != self.old_files else []
         return pool + pods if self.shrinks else pods + pool
+
+    def scope(self) -> list[str]:
+        """Return what an approval covers."""
+        scope = [*self.lines(), *self.steps([])]
+        if self.resizes:
+            scope += [f"resize the buffer pool of {pod}" for pod in self.old_pools]
+        if self.restarts:
+            scope += restart_scope(self.old_pools, len(self.old_pools))
+        return scope
 
     def state(self) -> dict[str, Any]:
         """Serialize the change for the cluster lock."""

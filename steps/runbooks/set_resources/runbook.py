@@ -8,6 +8,8 @@ RUNBOOK = Declaration(
     disruptions={"set-resources": Disruption.RESTART},
     rollback="steps.runbooks.set_resources.rollback:rollback_from_lock",
     rollback_seconds=3600,
+    cluster_lock=True,
+    work_tables=True,
     dry_run=PREFLIGHT,
     account="tiphys-resources",
 )

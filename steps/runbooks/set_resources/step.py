@@ -2,44 +2,65 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack
-from dataclasses import dataclass, field
+from collections.abc import Sequence
+from dataclasses import dataclass
 
 import click
 
 from steps.clients.kube.quantities import amount
-from steps.clients.mysql.connection import Credentials
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
+from steps.cluster import options as shared
 from steps.cluster.operator.resources import spec_fragment
-from steps.cluster.options import allow_restart_outage, member_timeout_option
-from steps.cluster.options import dry_run as dry_run_option
-from steps.cluster.options import workflow as workflow_option
 from steps.cluster.resource import Cluster
-from steps.cluster.restarts.restart import RestartEvent, reasons_not_to_restart
+from steps.cluster.restarts.restart import reasons_not_to_restart
 from steps.cluster.restarts.restart_plan import RestartOptions
 from steps.cluster.spec import gitops
-from steps.cluster.waiting import read_settled_cluster
-from steps.core.declare import option, parameter, step, target_options
-from steps.core.errors import BadParameters, Refused, StepError, Temporary, VerdictFail
+from steps.core.declare import option_field, parameter, step
+from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import Text
-from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
-from steps.core.termination import refuse_if_stopped, stop_on_sigterm
-from steps.drills.workload.measure import RESTART_INTERVAL_SECONDS, MeasuredImpact, WorkloadMeasurement
+from steps.core.report.text import numbered, wrapped
+from steps.orchestration.frame.change import Plan
+from steps.orchestration.frame.measured import MeasuredChange
 from steps.orchestration.measured import MeasuredRun, measured_output
 from steps.runbooks.set_resources.apply import Rollout
 from steps.runbooks.set_resources.plan import Change
 from steps.runbooks.set_resources.rollback import roll_back
 from steps.runbooks.set_resources.runbook import RUNBOOK
 from steps.runbooks.set_resources.sizes import parse_cpu, parse_pool
-from steps.runbooks.set_resources.survey import Request, Survey, survey
+from steps.runbooks.set_resources.survey import Request, survey
 
-FAILURE = "failure"
-"""Key in the lock's state for the error that started a rollback. A retry then continues the rollback."""
 MEMORY = Text("an amount of memory", "0-9.kKMGTPi", 20, first="0-9", form="size", example="4Gi")
+
+
+@dataclass(frozen=True, kw_only=True)
+class SetResourcesOptions(shared.RunOptions):
+    cpu: str | None = option_field(
+        default=None,
+        help="CPU request of each server, such as 2 or 500m. An existing limit gets the same value if it was equal to "
+        "the request or would be below it. If empty, the CPU is unchanged.",
+    )
+    memory: str | None = option_field(
+        type=MEMORY,
+        default=None,
+        help="Memory request and limit of each server, such as 4Gi. If empty, the memory is unchanged.",
+    )
+    buffer_pool: str | None = option_field(
+        default=None,
+        help="Size of InnoDB's buffer pool, such as 3G. As in MySQL, G means Gi. If empty, the pool is unchanged.",
+    )
+    pending_timeout_seconds: int = option_field(
+        type=click.IntRange(1, 600),
+        default=300,
+        help="Seconds that a new pod may wait for a node before the change is rolled back.",
+    )
+    member_timeout_seconds: int = option_field(shared.member_timeout_option())
+    measure: bool = option_field(
+        type=click.BOOL,
+        default=True,
+        help="Run test clients that write through the Router, to measure write downtime and detect lost writes.",
+    )
+    allow_outage: bool = option_field(shared.allow_restart_outage)
+    dry_run: bool = option_field(shared.dry_run)
 
 
 @dataclass(frozen=True)
@@ -52,131 +73,98 @@ class SetResourcesOutputs:
     git_change: str = parameter(gitops.OUTPUT_HELP, is_global=True, default="")
 
 
-@dataclass
-class Progress(MeasuredRun):
-    """The progress of a run, from which its outputs are built."""
+class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs]):
+    declaration = RUNBOOK
+    warnings: Sequence[str] = ()
+    git_change = ""
 
-    events: list[RestartEvent] = field(default_factory=list)
-    writes: WorkloadMeasurement | None = None
-    impact: MeasuredImpact | None = None
-    resumed: bool = False
-    warnings: list[str] = field(default_factory=list)
-    git_change: str = ""
+    def plan(self) -> Plan:
+        options = self.options
+        request = _parse_request(options.cpu, options.memory, options.buffer_pool)
+        self.restart_options = RestartOptions(
+            member_seconds=options.member_timeout_seconds, allow_outage=options.allow_outage
+        )
+        if self.interrupted:
+            saved = self.interrupted.previous_state
+            self._adopt(Change.of(saved), saved.get("warnings", []))
+            return Plan()
+        reasons = reasons_not_to_restart(self.snapshot, allow_outage=True)
+        if reasons or self.lock_refusals():
+            return Plan(refusals=reasons)  # The survey needs every server. The frame reports the lock.
 
-    def outputs(self, lines: list[str]) -> SetResourcesOutputs:
-        """Return the outputs, with a summary that begins with `lines`."""
-        actions = []
-        for event in self.events:
-            is_switch = event.kind == "switched"
-            action = f"primary {event.previous} -> {event.pod}" if is_switch else f"{event.pod} restarted"
-            actions.append(f"  {action:<40}{event.seconds:6.1f} s{self.downtime_of(event)}")
-        warnings = [line for warning in self.warnings for line in wrapped(f"warning: {warning}")]
-        return SetResourcesOutputs(
-            summary="\n".join([*lines, *actions, *self.impact_lines(), *warnings]),
-            restarted=",".join(event.pod for event in self.events if event.kind == "restarted"),
-            write_downtime_seconds=self.impact.write_downtime if self.impact else None,
-            lost_writes=self.impact.lost if self.impact else None,
-            in_doubt_writes=self.impact.in_doubt if self.impact else None,
-            git_change=self.git_change,
+        planned = survey(self.kube, self.snapshot, self.credentials, request, self.restart_options)
+        change, reasons = planned.change, planned.refusals
+        if options.measure and not change.restarts:
+            consequence = "downtime cannot be measured: set measure=false"
+            reasons += self.snapshot.cluster_set.replica_refusals(self.cluster, consequence)
+        if reasons:
+            return Plan(refusals=reasons)
+        log("plan-made", cluster=self.cluster, changes=change.lines(), plan="; ".join(planned.steps))
+        self._adopt(change, planned.warnings)
+        return Plan(
+            warnings=planned.warnings,
+            scope=change.scope(),
+            text="\n".join([f"On cluster {self.cluster}:", *self._values(), "It would:", *numbered(planned.steps)]),
+            nothing_to_do=f"{self.cluster} already has these resources." if change.is_empty else "",
+            state={**change.state(), "warnings": planned.warnings},
+            seconds=RUNBOOK.rollback_seconds * self.resource.server_count,
         )
 
+    def apply(self) -> None:
+        self.rollout = Rollout(
+            kube=self.kube,
+            cluster=self.cluster,
+            credentials=self.credentials,
+            lock=self.held.lock,
+            change=self.change,
+            options=self.restart_options,
+            pending_seconds=self.options.pending_timeout_seconds,
+            on_progress=self.record,
+            stop_reason=self.stop_reason,
+        )
+        self.start_phase("start")  # Include a resize before the first restart.
+        try:
+            self.rollout.apply()
+        except StepError as error:
+            if reason := self.stop_reason():
+                raise Temporary(f"Stopped: {reason}. A retry resumes, or the exit handler rolls back.") from error
+            raise
 
-@step(RUNBOOK.name)
-@target_options
-@workflow_option
-@option(
-    "--cpu",
-    default=None,
-    help="CPU request of each server, such as 2 or 500m. An existing limit gets the same value if it was equal to the "
-    "request or would be below it. If empty, the CPU is unchanged.",
-)
-@option(
-    "--memory",
-    type=MEMORY,
-    default=None,
-    help="Memory request and limit of each server, such as 4Gi. If empty, the memory is unchanged.",
-)
-@option(
-    "--buffer-pool",
-    default=None,
-    help="Size of InnoDB's buffer pool, such as 3G. As in MySQL, G means Gi. If empty, the pool is unchanged.",
-)
-@option(
-    "--pending-timeout-seconds",
-    type=click.IntRange(1, 600),
-    default=300,
-    help="Seconds that a new pod may wait for a node before the change is rolled back.",
-)
-@member_timeout_option()
-@option(
-    "--measure",
-    type=click.BOOL,
-    default=True,
-    help="Run test clients that write through the Router, to measure write downtime and detect lost writes.",
-)
-@allow_restart_outage
-@dry_run_option
-def set_resources(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    cpu: str | None,
-    memory: str | None,
-    buffer_pool: str | None,
-    pending_timeout_seconds: int,
-    member_timeout_seconds: int,
-    measure: bool,
-    allow_outage: bool,
-    dry_run: bool,
-) -> SetResourcesOutputs:
+    def verify(self) -> None:
+        self.rollout.verify()
+
+    def roll_back(self) -> str:
+        return roll_back(self.kube, self.cluster, self.held.lock)
+
+    def outputs(self, summary: str) -> SetResourcesOutputs:
+        if summary:
+            return outputs_of(self, summary, self.warnings, self.git_change)
+        outcome = "changed and verified" if self.verified else "this change failed"
+        summary = self.summary_after([f"{self.cluster}: {outcome}", *self._values()])
+        return outputs_of(self, summary, self.warnings, self.git_change if self.verified else "")
+
+    def _adopt(self, change: Change, warnings: Sequence[str]) -> None:
+        self.change = change
+        self.warnings = warnings
+        self.git_change = _git_change(self.resource, change)
+        self.measures &= change.restarts or change.resizes
+
+    def _values(self) -> list[str]:
+        return [f"  {line}" for line in self.change.lines()]
+
+
+@step(RUNBOOK.name, "change")
+def set_resources(options: SetResourcesOptions) -> SetResourcesOutputs:
     """Change the CPU, the memory and the buffer pool of every server, with at most one switchover.
 
     The change is rolled back if a pod stays Pending or is killed for lack of memory.
     """
-    request = _parse_request(cpu, memory, buffer_pool)
-    stop_reason = stop_on_sigterm()
-    kube = client.connect(namespace)
-    resource = kube.cluster(cluster)
-    credentials = root_credentials(kube, resource)
-    options = RestartOptions(member_seconds=member_timeout_seconds, allow_outage=allow_outage)
-    lock = None if dry_run else interrupted_run(resource, workflow, RUNBOOK.name)
-    run = Progress(resumed=lock is not None)
-    if lock is None:
-        planned = _preflight(kube, cluster, credentials, workflow, request, options, measure=measure, dry_run=dry_run)
-        change, run.warnings = planned.change, planned.warnings
-        run.git_change = _git_change(resource, change)
-        if change.is_empty:
-            return run.outputs([f"{cluster} already has these resources."])
-        if dry_run:
-            values = [f"  {line}" for line in change.lines()]
-            return run.outputs([f"{DRY_RUN} On cluster {cluster}:", *values, "It would:", *numbered(planned.steps)])
-        refuse_if_stopped(stop_reason)
-    else:
-        log("run-resumed", cluster=cluster, since=lock.since)
-        change, run.warnings = Change.of(lock.previous_state), lock.previous_state.get("warnings", [])
-        run.git_change = _git_change(resource, change)
-    state = {**change.state(), "warnings": run.warnings}
-    lifetime = RUNBOOK.rollback_seconds * resource.server_count
-    with hold_lock(kube, cluster, workflow, RUNBOOK.name, state=state, expires_after=lifetime) as held:
-        if failure := held.lock.previous_state.get(FAILURE):
-            raise StepError(_roll_back(kube, cluster, held, failure))
-        rollout = Rollout(
-            kube=kube,
-            cluster=cluster,
-            credentials=credentials,
-            lock=held.lock,
-            change=change,
-            options=options,
-            pending_seconds=pending_timeout_seconds,
-            on_progress=run.record,
-            stop_reason=stop_reason,
-        )
-        _apply(rollout, held, run, measure=measure and (change.restarts or change.resizes))
-    outputs = run.outputs([f"{cluster}: changed and verified", *(f"  {line}" for line in change.lines())])
-    if run.impact is not None and (run.impact.lost or run.impact.verification.diverged):
-        impact = "; ".join(run.impact.lines())
-        raise VerdictFail(f"The change was applied, but writes are missing: {impact}. Run check-cluster.", outputs)
-    return outputs
+    return SetResources(options).run()
+
+
+def outputs_of(run: MeasuredRun, summary: str, warnings: Sequence[str], git_change: str) -> SetResourcesOutputs:
+    lines = [summary, *(line for warning in warnings for line in wrapped(f"warning: {warning}"))]
+    return SetResourcesOutputs("\n".join(lines), ",".join(run.done_now), git_change=git_change, **run.impact_outputs())
 
 
 def _parse_request(cpu: str | None, memory: str | None, pool: str | None) -> Request:
@@ -187,78 +175,9 @@ def _parse_request(cpu: str | None, memory: str | None, pool: str | None) -> Req
     return Request(parse_cpu(cpu) if cpu else None, memory or None, parse_pool(pool) if pool else None)
 
 
-def _preflight(
-    kube: Kube,
-    cluster: str,
-    credentials: Credentials,
-    workflow: str,
-    request: Request,
-    options: RestartOptions,
-    *,
-    measure: bool,
-    dry_run: bool,
-) -> Survey:
-    """Plan the change, or raise Refused."""
-    snapshot = read_settled_cluster(kube, cluster, credentials)
-    reasons = reasons_not_to_restart(snapshot, allow_outage=True) + lock_refusals(snapshot.cluster, workflow)
-    if not reasons:
-        planned = survey(kube, snapshot, credentials, request, options)
-        reasons += planned.refusals
-        if measure and not snapshot.ready_routers:
-            reasons.append("no Router is ready, so downtime cannot be measured: check its pods, or set measure=false")
-        if measure and not planned.change.restarts:
-            reasons += snapshot.cluster_set.replica_refusals(cluster, "downtime cannot be measured: set measure=false")
-    if reasons:
-        raise Refused.because(reasons, Progress().outputs([DRY_RUN_REFUSED, *numbered(reasons)]) if dry_run else None)
-    log("plan-made", cluster=cluster, changes=planned.change.lines(), plan="; ".join(planned.steps))
-    for warning in planned.warnings:
-        log("warning-given", message=warning)
-    return planned
-
-
 def _git_change(cluster: Cluster, change: Change) -> str:
     spec = {"mycnf": change.files.mycnf} if change.files.mycnf != change.old_files.mycnf else {}
     if change.resources is None or change.resources == change.old_spec:
         return gitops.announce(cluster, spec)
     advice = "Keep the other containers and fields of podSpec."
     return gitops.announce(cluster, spec | spec_fragment(change.resources), advice)
-
-
-def _apply(rollout: Rollout, held: HeldLock, run: Progress, *, measure: bool) -> None:
-    """Apply the change while the test clients write, and roll it back if it fails."""
-    kube, cluster = rollout.kube, rollout.cluster
-    with ExitStack() as clients:
-        try:
-            if measure:
-                run.writes = clients.enter_context(
-                    WorkloadMeasurement(
-                        kube,
-                        cluster,
-                        rollout.credentials,
-                        held.lock.workflow,
-                        stop_reason=rollout.stop_reason,
-                        interval=RESTART_INTERVAL_SECONDS,
-                    )
-                )
-                clients.enter_context(run.writes.during("start"))  # Include a resize before the first restart.
-            rollout.run()
-        except Temporary:
-            raise  # Either a retry resumes this run, or the exit handler rolls it back.
-        except StepError as error:
-            if reason := rollout.stop_reason():
-                raise Temporary(f"Stopped: {reason}. A retry resumes, or the exit handler rolls back.") from error
-            clients.close()
-            error.args = (_roll_back(kube, cluster, held, str(error)),)
-            raise
-        run.measure()
-
-
-def _roll_back(kube: Kube, cluster: str, held: HeldLock, failure: str) -> str:
-    """Roll the change back, and return the failure together with the result."""
-    log("rollback-started", cluster=cluster, why=failure)
-    held.save({FAILURE: failure})
-    try:
-        return f"{failure} {roll_back(kube, cluster, held.lock)}"
-    except StepError as error:
-        held.keep()
-        return f"{failure} The rollback is incomplete, and the exit handler or reap will continue it: {error}"

@@ -13,9 +13,9 @@ from steps.cluster.health.read_servers import read_server
 from steps.cluster.health.servers import Server
 from steps.cluster.operator.resources import server_resources, spec_resources, template_resources
 from steps.cluster.restarts.election import election_weights
-from steps.cluster.restarts.restart_plan import RestartOptions, plan, server_instance, too_few_servers
+from steps.cluster.restarts.refusals import restart_refusals
+from steps.cluster.restarts.restart_plan import RestartOptions, plan, server_instance
 from steps.cluster.restarts.revisions import outdated_pods, update_revision
-from steps.cluster.restarts.soundness import handover_refusals
 from steps.cluster.topology import server_addresses
 from steps.cluster.waiting import ClusterSnapshot
 from steps.core.documents import lookup
@@ -75,9 +75,8 @@ def survey(
             "run rolling-restart first"
         )
     if change.restarts:
-        refusals += [] if options.allow_outage else too_few_servers(topology.expected)
-        refusals += snapshot.cluster_set.switch_refusals(cluster)
-        refusals += handover_refusals(kube.namespace, topology, credentials)
+        pods = [server.pod for server in servers]
+        refusals += restart_refusals(kube.namespace, snapshot, credentials, pods, allow_outage=options.allow_outage)
         refusals += quota_refusals(read_quotas(kube), len(servers), running, change.resources or {})
     if change.pool and change.pool != request.pool:
         warnings.append(f"the buffer pool is rounded up to {format_amount('memory', change.pool)}, in whole chunks.")
