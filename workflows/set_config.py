@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from hera.workflows import Steps, WorkflowTemplate
+from hera.workflows import WorkflowTemplate
 
-from steps.orchestration.rollback.step import drill_undo
-from steps.runbooks.set_config.runbook import RUNBOOK
 from steps.runbooks.set_config.step import set_config
-from workflows.building.containers import call, container
+from workflows.building.containers import container
 from workflows.building.pack import runbook, workflow_parameters
 
 DESCRIPTION = """\
@@ -24,7 +22,7 @@ In a cluster of one or two servers, a restart needs `allow-outage`.
 
 
 def build() -> WorkflowTemplate:
-    """Return the `set-config` template. Its exit handler rolls back an interrupted change.
+    """Return the `set-config` template.
 
     The template must edit the cluster's ConfigMap. A Role cannot match names by pattern, so that permission covers
     every ConfigMap in the namespace. The template therefore has its own service account.
@@ -35,10 +33,6 @@ def build() -> WorkflowTemplate:
         summary="Changes server settings on all members.",
         description=DESCRIPTION,
         parameters=workflow_parameters([set_config]),
-        on_exit="afterwards",
     ) as template:
         container(set_config)
-        undo = container(drill_undo, timeout=f"{RUNBOOK.rollback_seconds // 60}m")
-        with Steps(name="afterwards"):
-            call(drill_undo, undo, values={"keep-ledger": "true"})
     return template

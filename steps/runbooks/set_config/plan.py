@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from steps.clients.mysql.option_file import has_value, loose_settings, merge_settings, same_value, settings_of
 from steps.cluster.config.stored import StoredConfig
+from steps.cluster.restarts.restart_plan import restart_scope
 from steps.core.report.text import WIDTH
 from steps.runbooks.set_config.settings import Setting
 
@@ -97,6 +98,26 @@ class Plan:
     def is_done(self) -> bool:
         """Whether the members and the stored configuration already match the request."""
         return not self.missing and self.before == self.after
+
+    @property
+    def changed_names(self) -> list[str]:
+        """Names of the settings that change, either on a member or in the stored configuration."""
+        on_members = {setting.name for settings in self.missing.values() for setting in settings}
+        return sorted({*on_members, *self._stored_changes()})
+
+    def scope(self) -> list[str]:
+        """Return what an approval covers."""
+        stored = [f"store {name}={value}" for name, value in self._stored_changes().items()]
+        applied = [f"set {each.name}={each.written} on {pod}" for pod in self.missing for each in self.missing[pod]]
+        return [*stored, *applied, *restart_scope(self.restarts, len(self.states))]
+
+    def _stored_changes(self) -> dict[str, str]:
+        """Return the new value of each setting that changes in spec.mycnf or the ConfigMap."""
+        changes = {}
+        for texts in ((self.before.mycnf, self.after.mycnf), (self.before.config_map, self.after.config_map)):
+            old, new = (settings_of(text or "") for text in texts)
+            changes |= {name: new.get(name, "DEFAULT") for name in old | new if old.get(name) != new.get(name)}
+        return changes
 
     def table(self) -> str:
         """Format the current and requested values, and when they take effect, as a table of at most `WIDTH` columns."""

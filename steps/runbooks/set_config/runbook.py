@@ -8,6 +8,7 @@ RUNBOOK = Declaration(
     disruptions={"set-config": Disruption.RESTART},
     rollback="steps.runbooks.set_config.rollback:undo_from_lock",
     rollback_seconds=1800,
+    cluster_lock=True,
     dry_run=PREFLIGHT,
     account="tiphys-config",
     # `settings` accepts any server option, so callers may only reapply the stored configuration.

@@ -2,35 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
 from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
 from steps.clients.kube.api import Object
-from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
-from steps.clients.mysql.option_file import settings_of
-from steps.cluster import client
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.cluster import options as shared
 from steps.cluster.client import Kube
 from steps.cluster.config import stored as cluster_config
-from steps.cluster.credentials import root_credentials
 from steps.cluster.health.read_servers import read_server
-from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
-from steps.cluster.options import allow_restart_outage, member_timeout_option
-from steps.cluster.options import dry_run as dry_run_option
-from steps.cluster.options import workflow as workflow_option
+from steps.cluster.locks.hold import lock_refusals
+from steps.cluster.restarts.refusals import restart_refusals
 from steps.cluster.restarts.restart import reasons_not_to_restart
-from steps.cluster.restarts.restart_plan import Method, server_instance, too_few_servers
-from steps.cluster.restarts.soundness import handover_refusals
+from steps.cluster.restarts.restart_plan import START_SECONDS, Method, server_instance
 from steps.cluster.spec import gitops
 from steps.cluster.topology import server_addresses
-from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
-from steps.core.declare import option, parameter, step, target_options
-from steps.core.errors import BadParameters, Refused, StepError, Temporary
+from steps.cluster.waiting import ClusterSnapshot
+from steps.core.declare import option_field, parameter, step
+from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
 from steps.core.report.text import DRY_RUN, wrapped
 from steps.core.report.verdict import count
-from steps.core.termination import refuse_if_stopped, stop_on_sigterm
+from steps.orchestration.frame import change as frame
 from steps.runbooks.set_config.apply import (
     SettingRejected,
     connection_refused,
@@ -40,10 +35,24 @@ from steps.runbooks.set_config.apply import (
 )
 from steps.runbooks.set_config.plan import MemberSettings, Plan
 from steps.runbooks.set_config.restart import bring_back, lock_lifetime, roll
-from steps.runbooks.set_config.rollback import NAME, SavedConfig, undo
+from steps.runbooks.set_config.rollback import SavedConfig, undo
+from steps.runbooks.set_config.runbook import RUNBOOK
 from steps.runbooks.set_config.settings import forbidden, parse
 from steps.runbooks.set_config.survey import TIMEOUT, ConfigSurvey, inspect_config
 from steps.runbooks.set_config.validate import sources_of
+
+
+@dataclass(frozen=True, kw_only=True)
+class SetConfigOptions(shared.RunOptions):
+    settings: str | None = option_field(
+        default=None,
+        help="Variables to set, as name=value pairs on separate lines or separated by semicolons or commas, or "
+        "as a my.cnf fragment. name=DEFAULT removes a setting. If empty, the run corrects any differences from "
+        "spec.mycnf on the members and in the ConfigMap.",
+    )
+    member_timeout_seconds: int = option_field(shared.member_timeout_option("restart for a static setting"))
+    allow_outage: bool = option_field(shared.allow_restart_outage)
+    dry_run: bool = option_field(shared.dry_run)
 
 
 @dataclass(frozen=True)
@@ -55,100 +64,145 @@ class SetConfigOutputs:
     git_change: str = parameter(gitops.OUTPUT_HELP, is_global=True, default="")
 
 
-@step(NAME)
-@target_options
-@workflow_option
-@option(
-    "--settings",
-    default=None,
-    help="Variables to set, as name=value pairs on separate lines or separated by semicolons or commas, or "
-    "as a my.cnf fragment. name=DEFAULT removes a setting. If empty, the run corrects any differences from "
-    "spec.mycnf on the members and in the ConfigMap.",
-)
-@member_timeout_option("restart for a static setting")
-@allow_restart_outage
-@dry_run_option
-def set_config(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    settings: str | None,
-    member_timeout_seconds: int,
-    dry_run: bool,
-    allow_outage: bool = False,
-) -> SetConfigOutputs:
+class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs]):
+    """A change of settings. It has no test clients, so it is not a `MeasuredChange`.
+
+    Attributes:
+        survey: The members' settings and the changes that they need, once they have been read.
+        saved: The state that a rollback restores. A refused run has none.
+    """
+
+    declaration = RUNBOOK
+    survey: ConfigSurvey | None = None
+    saved: SavedConfig
+    is_refused = False
+    verified = False
+    restarted: Sequence[str] = ()
+
+    def plan(self) -> frame.Plan:
+        text = self.options.settings or ""
+        self.requested = parse(text) if text.strip() else None
+        if self.interrupted:
+            self.saved = SavedConfig.of(self.interrupted.previous_state)
+            return frame.Plan()
+        reasons = reasons_not_to_restart(self.snapshot, allow_outage=True)
+        try:
+            self.survey = survey = self._inspect()
+        except StepError:
+            if not refusals(self.snapshot, self.workflow):
+                raise
+            # Report the state of the cluster instead of the planning error that it has caused.
+            return frame.Plan(refusals=reasons + forbidden(self.requested or []))
+        plan = survey.plan
+        reasons += survey.refusals
+        reasons = reasons or self._refusals_of(plan)
+        self.is_refused = bool(reasons or self.lock_refusals())
+        if self.is_refused:
+            return frame.Plan(refusals=reasons)
+        self.saved = _current_config(self.kube, self.cluster, self.credentials, plan)
+        is_done = plan.is_done and not self.dry_run  # A dry run shows the current values in any case.
+        return frame.Plan(
+            scope=plan.scope(),
+            text=_describe(survey, [], self.cluster),
+            nothing_to_do=_summary(self.cluster, survey, [], "already applied") if is_done else "",
+            state=self.saved.values(),
+            seconds=lock_lifetime(len(plan.restarts)),
+        )
+
+    def apply(self) -> None:
+        """Store the settings, apply the dynamic variables, and restart servers for the static ones."""
+        kube, cluster, credentials = self.kube, self.cluster, self.credentials
+        if self.survey is None:  # The run is resumed, and a server may still be restarting.
+            bring_back(kube, cluster, credentials, self.saved.servers, START_SECONDS)
+            self.survey = self._inspect()
+        if self.survey.refusals:
+            raise BadParameters(f"The run cannot be resumed: {'; '.join(self.survey.refusals)}.")
+        plan = self.survey.plan
+        cluster_config.write(kube, cluster, self.saved.wrote, [self.saved.files])
+        if plan.restarts:
+            # Apply dynamic settings first, so that a rejected value is detected before any restart. Persist them only
+            # after the restarts, because a bad persisted value cannot be reset on a stopped server.
+            _set_dynamic(kube, cluster, credentials, plan, self.saved, persist=False)
+            static = replace(plan, requested=tuple(each for each in plan.requested if each.name in plan.static))
+            self.restarted = roll(
+                kube,
+                cluster,
+                credentials,
+                plan.restarts,
+                self.saved.servers,
+                workflow=self.workflow,
+                seconds=self.options.member_timeout_seconds,
+                stop_reason=self.stop_reason,
+                verify=lambda pod: _read_back(kube, cluster, credentials, static, pod),
+            )
+        _set_dynamic(kube, cluster, credentials, plan, self.saved, persist=True)
+
+    def verify(self) -> None:
+        assert self.survey is not None
+        for member in self.survey.plan.states:
+            _read_back(self.kube, self.cluster, self.credentials, self.survey.plan, member.pod)
+
+    def conclude(self) -> None:
+        self.verified = True
+
+    def roll_back(self) -> str:
+        done = undo(self.kube, self.cluster, self.workflow, self.saved, credentials=self.credentials)
+        return f"The change was rolled back: {'; '.join(done)}."
+
+    def outputs(self, summary: str) -> SetConfigOutputs:
+        restarted = ",".join(self.restarted)
+        names = self.survey.plan.changed_names if self.survey else []
+        has_failed = not (summary or self.verified)
+        if self.survey is None or self.is_refused or has_failed:
+            return SetConfigOutputs("", len(names), restarted, summary or f"{self.cluster}: the change failed")
+        # Compare the saved files, because an interrupted attempt may already have changed spec.mycnf.
+        old, new = self.saved.files.mycnf, self.saved.wrote.mycnf
+        return SetConfigOutputs(
+            changed=",".join(names),
+            drift=len(names),
+            restarted=restarted,
+            summary=summary or _summary(self.cluster, self.survey, self.restarted, "verified on every member"),
+            git_change=gitops.announce(self.resource, {"mycnf": new} if new != old else {}),
+        )
+
+    def refusal(self, plan: frame.Plan, outputs: object) -> StepError:
+        if self.survey and plan.refusals == self.survey.refusals:
+            return BadParameters(f"Nothing was changed: {'; '.join(plan.refusals)}.", outputs)
+        return super().refusal(plan, outputs)
+
+    def describe_refusal(self, plan: frame.Plan) -> str:
+        if self.survey is None:
+            return super().describe_refusal(plan)
+        return describe_dry_run(self.survey, plan.refusals, self.cluster)
+
+    def _inspect(self) -> ConfigSurvey:
+        survey = inspect_config(self.kube, self.snapshot, self.credentials, self.requested)
+        log("plan-made", cluster=self.cluster, changes=survey.plan.changed_names, restarts=survey.plan.restarts)
+        return survey
+
+    def _refusals_of(self, plan: Plan) -> list[str]:
+        """Return the reasons why a healthy cluster cannot get these valid settings."""
+        reasons = []
+        if plan.restarts:
+            options, static = self.options, ", ".join(sorted(plan.static))
+            reasons = restart_refusals(
+                options.namespace, self.snapshot, self.credentials, plan.restarts, allow_outage=options.allow_outage
+            )
+            reasons = [f"a restart is needed for {static}, and {reason}" for reason in reasons]
+        if any(setting.name == TRANSACTION_LIMIT for setting in self.requested or ()):
+            consequence = f"MySQL Shell keeps {TRANSACTION_LIMIT} at 0: omit it"
+            reasons += self.snapshot.cluster_set.replica_refusals(self.cluster, consequence)
+        return reasons
+
+
+@step(RUNBOOK.name, "change")
+def set_config(options: SetConfigOptions) -> SetConfigOutputs:
     """Set server variables on every member and in the stored configuration.
 
     Static variables are applied by a rolling restart. The settings are first validated on each member. If a member
     still rejects one, all changes are rolled back.
     """
-    stop_reason = stop_on_sigterm()
-    requested = parse(settings) if settings and settings.strip() else None
-    kube = client.connect(namespace)
-    resource = kube.cluster(cluster)
-    credentials = root_credentials(kube, resource)
-    lock = interrupted_run(resource, workflow, NAME)
-    resumed = lock is not None
-    before = SavedConfig.of(lock.previous_state) if lock is not None else None
-    snapshot = read_settled_cluster(kube, cluster, credentials)
-    guards = [] if resumed else refusals(snapshot, workflow)
-    if before is not None:
-        log("run-resumed", cluster=cluster, since=lock.since if lock else "")
-        bring_back(kube, cluster, credentials, before.servers, 600)
-    elif guards and not dry_run:
-        raise Refused.because([*guards, *forbidden(requested or [])])
-    try:
-        config_survey = inspect_config(kube, snapshot, credentials, requested)
-    except StepError as error:
-        # Report any failed safety checks instead of the planning error.
-        if guards:
-            raise Refused.because([*guards, *forbidden(requested or [])]) from error
-        raise
-    if config_survey.plan.restarts and not (allow_outage or resumed or config_survey.refusals):
-        static = ", ".join(sorted(config_survey.plan.static))
-        guards += [
-            f"a restart is needed for {static}, and {reason}" for reason in too_few_servers(snapshot.topology.expected)
-        ]
-    if config_survey.plan.restarts:
-        guards += snapshot.cluster_set.switch_refusals(cluster)
-        guards += [] if resumed else handover_refusals(kube.namespace, snapshot.topology, credentials)
-    if any(setting.name == TRANSACTION_LIMIT for setting in requested or ()):
-        guards += snapshot.cluster_set.replica_refusals(cluster, f"MySQL Shell keeps {TRANSACTION_LIMIT} at 0: omit it")
-    log("plan-made", cluster=cluster, changes=_changed_names(config_survey.plan), restarts=config_survey.plan.restarts)
-    planned = (
-        _outputs(config_survey, describe_dry_run(config_survey, [*guards, *config_survey.refusals], cluster))
-        if dry_run
-        else None
-    )
-    if planned is not None and (guards or config_survey.refusals):
-        planned = replace(planned, changed="")  # Report no changed settings, because the run is refused.
-    if guards:
-        raise Refused.because([*guards, *forbidden(requested or [])], planned)
-    if config_survey.refusals:
-        raise BadParameters(f"Nothing was changed: {'; '.join(config_survey.refusals)}.", planned)
-    # A resumed run has already changed spec.mycnf, so read the original spec.mycnf from the cluster lock.
-    old, new = (before.files if before else config_survey.plan.before).mycnf, config_survey.plan.after.mycnf
-    git_change = gitops.announce(resource, {"mycnf": new} if new != old else {})
-    if planned is not None:
-        return replace(planned, git_change=git_change)
-    if config_survey.plan.is_done and before is None:
-        return _outputs(config_survey, _summary(cluster, config_survey, [], "already applied"))
-    refuse_if_stopped(stop_reason)
-    if before is None:
-        before = _current_config(kube, cluster, credentials, config_survey.plan)
-    expires_after = lock_lifetime(len(config_survey.plan.restarts))
-    with hold_lock(kube, cluster, workflow, NAME, state=before.values(), expires_after=expires_after) as held:
-        try:
-            restarted = _apply(
-                kube, cluster, workflow, credentials, config_survey.plan, before, member_timeout_seconds, stop_reason
-            )
-        except Temporary:
-            raise  # Do not roll back here. Either a retry resumes this run or the exit handler rolls it back.
-        except StepError as error:
-            error.args = (f"{error} {_undo_after_failure(kube, cluster, held, before, credentials)}",)
-            raise
-    summary = _summary(cluster, config_survey, restarted, "verified on every member")
-    return replace(_outputs(config_survey, summary, restarted), git_change=git_change)
+    return SetConfig(options).run()
 
 
 def refusals(snapshot: ClusterSnapshot, workflow: str) -> list[str]:
@@ -168,47 +222,13 @@ def _current_config(kube: Kube, cluster: str, credentials: Credentials, plan: Pl
     return SavedConfig(files=plan.before, wrote=plan.after, members=members, servers=servers)
 
 
-def _apply(
-    kube: Kube,
-    cluster: str,
-    workflow: str,
-    credentials: Credentials,
-    plan: Plan,
-    before: SavedConfig,
-    seconds: int,
-    stop_reason: Callable[[], str],
-) -> list[str]:
-    """Store the settings, apply dynamic variables, restart servers for static variables, and verify the result."""
-    cluster_config.write(kube, cluster, before.wrote, [before.files])
-    pods = plan.restarts
-    # Apply dynamic settings before static ones, so that a rejected value is detected before any restart.
-    # Persist the settings only after the restarts, since a bad persisted value cannot be reset on a stopped server.
-    _set_dynamic(kube, cluster, credentials, plan, before, persist=not pods)
-    if not pods:
-        return []
-    static = replace(plan, requested=tuple(setting for setting in plan.requested if setting.name in plan.static))
-    restarted = roll(
-        kube,
-        cluster,
-        credentials,
-        pods,
-        before.servers,
-        workflow=workflow,
-        seconds=seconds,
-        stop_reason=stop_reason,
-        verify=lambda pod: _read_back(kube, cluster, credentials, static, pod),
-    )
-    _set_dynamic(kube, cluster, credentials, plan, before, persist=True)
-    return restarted
-
-
 def _set_dynamic(
     kube: Kube, cluster: str, credentials: Credentials, plan: Plan, before: SavedConfig, *, persist: bool
 ) -> None:
     """Set the dynamic variables on all members, and restore the old values on failure.
 
-    If `persist` is true, the values are also persisted and verified. All connections are opened before the first
-    change, because a new setting may make the server reject new connections.
+    If `persist` is true, the values are also persisted. All connections are opened before the first change, because a
+    new setting may make the server reject new connections.
     """
     addresses = _addresses(kube.servers(cluster), plan)
 
@@ -226,8 +246,6 @@ def _set_dynamic(
         }
         try:
             set_everywhere(members, plan.missing, plan.static, persist=persist, verify_connection=verify_connection)
-            for pod, connection in members.items() if persist else ():
-                _compare(connection, pod, plan)
         except StepError as error:
             if not isinstance(error, Temporary):
                 restore_through_open_connections(members, before.members)
@@ -249,14 +267,8 @@ def _read_back(kube: Kube, cluster: str, credentials: Credentials, plan: Plan, p
     """Raise SettingRejected if a pod's server does not have the requested values."""
     address = _addresses(kube.servers(cluster), plan)[pod]
     with session(address, SERVER_PORT, credentials, what=pod, timeout=TIMEOUT) as connection:
-        _compare(connection, pod, plan)
-
-
-def _compare(connection: Connection, pod: str, plan: Plan) -> None:
-    server = read_server(connection, pod)
-    state = MemberSettings(
-        pod=pod, settings=server.settings, persisted=server.persisted, sources=sources_of(connection, plan.requested)
-    )
+        server = read_server(connection, pod)
+        state = MemberSettings(pod, server.settings, server.persisted, sources_of(connection, plan.requested))
     if differing := [setting for setting in plan.requested if not state.accepted(setting)]:
         values = ", ".join(
             (f"{setting.name}={state.settings.get(setting.name)!r} instead of {setting.written!r}")
@@ -265,38 +277,10 @@ def _compare(connection: Connection, pod: str, plan: Plan) -> None:
         raise SettingRejected(pod, f"it reports {values}")
 
 
-def _undo_after_failure(kube: Kube, cluster: str, held: HeldLock, before: SavedConfig, credentials: Credentials) -> str:
-    """Roll the change back, and return a sentence that describes the result."""
-    try:
-        done = undo(kube, cluster, held.lock.workflow, before, credentials=credentials)
-    except StepError as error:
-        held.keep()
-        return f"The rollback failed ({error}). The exit handler or the CronWorkflow reap will retry it."
-    return f"The change was rolled back: {'; '.join(done)}."
-
-
-def _changed_names(plan: Plan) -> list[str]:
-    """Return the names of the settings that the plan changes, either on a member or in the stored configuration."""
-    before, after = plan.before, plan.after
-    texts = [(before.mycnf or "", after.mycnf or ""), (before.config_map, after.config_map)]
-    files = {
-        name
-        for old, new in ((settings_of(old_text), settings_of(new_text)) for old_text, new_text in texts)
-        for name in {*old, *new}
-        if old.get(name) != new.get(name)
-    }
-    return sorted(files | {setting.name for settings in plan.missing.values() for setting in settings})
-
-
-def _outputs(config_survey: ConfigSurvey, summary: str, restarted: Sequence[str] = ()) -> SetConfigOutputs:
-    names = _changed_names(config_survey.plan)
-    return SetConfigOutputs(changed=",".join(names), drift=len(names), restarted=",".join(restarted), summary=summary)
-
-
 def _summary(cluster: str, config_survey: ConfigSurvey, restarted: Sequence[str], outcome: str) -> str:
     requested = ", ".join(f"{setting.name}={setting.written}" for setting in config_survey.plan.requested) or "nothing"
     lines = wrapped(f"{cluster}: {requested}; {outcome}")
-    if _changed_names(config_survey.plan):
+    if config_survey.plan.changed_names:
         lines += ["Before the change:", *config_survey.plan.table().splitlines()]
     if restarted:
         lines += wrapped(f"restarted: {', '.join(restarted)}")
@@ -305,8 +289,12 @@ def _summary(cluster: str, config_survey: ConfigSurvey, restarted: Sequence[str]
 
 def describe_dry_run(config_survey: ConfigSurvey, refusals: Sequence[str], cluster: str) -> str:
     """Format the result of a dry run for a terminal."""
-    names, restarts = _changed_names(config_survey.plan), config_survey.plan.restarts
-    lines = [f"{DRY_RUN} On cluster {cluster}:"]
+    return f"{DRY_RUN} {_describe(config_survey, refusals, cluster)}"
+
+
+def _describe(config_survey: ConfigSurvey, refusals: Sequence[str], cluster: str) -> str:
+    names, restarts = config_survey.plan.changed_names, config_survey.plan.restarts
+    lines = [f"On cluster {cluster}:"]
     if config_survey.plan.requested or config_survey.plan.dropped:
         lines += config_survey.plan.table().splitlines()
     if refusals:
