@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
-from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.backup.step import backup
-from steps.runbooks.upgrade_cluster.runbook import RUNBOOK
 from steps.runbooks.upgrade_cluster.step import check_upgrade, upgrade_cluster
 from workflows.building.containers import call, container
 from workflows.building.pack import runbook, workflow_parameters
@@ -30,10 +28,7 @@ NEEDS_BACKUP = "{{steps.check-upgrade.outputs.parameters.needs-backup}} == true"
 
 
 def build() -> WorkflowTemplate:
-    """Return the `upgrade-cluster` template, which runs pre-upgrade checks, a backup if needed, and the upgrade.
-
-    Its exit handler rolls back a failed upgrade.
-    """
+    """Return the `upgrade-cluster` template, which runs pre-upgrade checks, a backup if needed, and the upgrade."""
     with runbook(
         "upgrade-cluster",
         title="Upgrade cluster",
@@ -41,14 +36,10 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=workflow_parameters([check_upgrade, upgrade_cluster]),
         entrypoint="upgrade",
-        on_exit="afterwards",
     ) as template:
         check_container = container(check_upgrade, s3=True, s3_needed=False)
         backup_container = container(backup, s3=True, s3_needed=False, backup_key=True, size=MOVING)
         upgrade_container = container(upgrade_cluster, s3=True, s3_needed=False, size=MEASURING)
-        undo = container(drill_undo, timeout=f"{RUNBOOK.rollback_seconds // 60}m")
-        with Steps(name="afterwards"):
-            call(drill_undo, undo, values={"keep-ledger": "false"})
         with Steps(name="upgrade"):
             call(check_upgrade, check_container)
             # Back up the whole cluster with the default options, because a rollback may need the backup.

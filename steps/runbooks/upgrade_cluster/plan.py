@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from steps.cluster.restarts.restart_plan import outage_notice
+from steps.cluster.restarts.restart_plan import outage_notice, restart_scope
 from steps.cluster.version_path import Back, Finding, Path, Version
 from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 
@@ -79,6 +79,12 @@ class Plan:
         lines.append(f"verify every member's @@version ({target}), every Router, the group and the writes")
         lines.append("restore the StatefulSet's update strategy")
         return lines
+
+    def scope(self) -> list[str]:
+        """Return what an approval covers. A backup is left out, because it no longer appears in the last plan."""
+        accepted = [f"accept the finding {finding.name}" for finding in self.findings if finding.stops]
+        version = f"change the version from {self.old} to {self.path.target}"
+        return [version, *accepted, *restart_scope(self.order, len(self.images))]
 
     def way_back(self) -> list[str]:
         """Describe the available rollback options."""

@@ -14,13 +14,14 @@ from steps.cluster.operator import version as operator_version
 from steps.cluster.operator.images import ROUTER_CONTAINER, STRATEGY_ANNOTATION, tags, template_tag
 from steps.cluster.options import accepted_findings
 from steps.cluster.restarts.election import election_weights
+from steps.cluster.restarts.refusals import restart_refusals
 from steps.cluster.restarts.restart import reasons_not_to_restart
-from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, restart_order, too_few_servers
-from steps.cluster.restarts.soundness import handover_refusals
+from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, restart_order
 from steps.cluster.version_path import Version, lowest, parse, upgrade_path
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import BadParameters, StepError
 from steps.core.parameters.spelling import duration_seconds
+from steps.orchestration.frame.measured import NO_ROUTER
 from steps.runbooks.upgrade_cluster.compatibility import ACCEPTABLE, findings
 from steps.runbooks.upgrade_cluster.plan import Plan
 from steps.runbooks.upgrade_cluster.revert import sync_refusals
@@ -107,15 +108,11 @@ def preflight(
         StepError: The servers cannot be queried, so no plan can be made.
     """
     snapshot = read_settled_cluster(kube, cluster, credentials)
-    # Pass `allow_outage=True` to skip the cluster size check, which is done separately below.
-    reasons = reasons_not_to_restart(snapshot, allow_outage=True)
-    reasons += lock_refusals(snapshot.cluster, workflow) + snapshot.cluster_set.switch_refusals(cluster)
-    if request.measure and not snapshot.ready_routers:
-        reasons.append(
-            "no Router is ready, so downtime cannot be measured; check the Router pods, or set measure=false"
-        )
     if not snapshot.topology.members:
-        raise StepError(f"Nothing was changed: {'; '.join(reasons)}")
+        raise StepError(f"Nothing was changed: {'; '.join(reasons_not_to_restart(snapshot, allow_outage=True))}")
+    reasons = lock_refusals(snapshot.cluster, workflow)
+    if request.measure and not snapshot.ready_routers:
+        reasons.append(NO_ROUTER)
     versions = server_versions(snapshot.topology, credentials)
     images = tags(snapshot.servers, SERVER_CONTAINER)
     previous_version = _previous_version(kube, snapshot, request.version)
@@ -138,10 +135,8 @@ def preflight(
     outdated += [pod for pod, version in versions.items() if version != request.version and pod not in outdated]
     order = restart_order(outdated, snapshot.topology, election_weights(snapshot.topology, credentials))
     routers = tags(snapshot.routers, ROUTER_CONTAINER)
-    if order and not request.allow_outage:
-        reasons += too_few_servers(snapshot.topology.expected)
-    if snapshot.topology.primary and snapshot.topology.primary.pod in order:
-        reasons += handover_refusals(kube.namespace, snapshot.topology, credentials)
+    allow_outage = request.allow_outage or not order
+    reasons = restart_refusals(kube.namespace, snapshot, credentials, order, allow_outage=allow_outage) + reasons
     backup, missing = _backup(cluster, kube.namespace, request, backups, path.current)
     if missing and not request.make_backup and order:
         reasons.append(missing)

@@ -60,6 +60,10 @@ class RollingUpgrade:
             StepError: A server or Router failed to start or has the wrong version. Nothing is rolled back here.
             VersionReverted: Another client changed spec.version.
         """
+        self.apply()
+        self.verify()
+
+    def apply(self) -> None:
         version = str(self.target)
         pause_updates(self.kube, self.cluster)
         log("version-requested", cluster=self.cluster, version=version)
@@ -94,10 +98,6 @@ class RollingUpgrade:
             stop_reason=self._stop_reason,
             unrecoverable=self._unrecoverable,
         )
-        self.verify()
-        # The caller is about to re-enable the StatefulSet's rolling updates, so check that spec.version is unchanged.
-        # If spec.version had been reverted, the StatefulSet would roll the old image out to every server.
-        self._require_version()
 
     def _require_version(self) -> None:
         require_version(self.kube.cluster(self.cluster), str(self.target))
@@ -123,6 +123,9 @@ class RollingUpgrade:
             details = ", ".join(f"{router} reports {version}" for router, version in outdated.items())
             raise WrongVersion(f"Not every Router runs version {self.target}: {details}.")
         log("version-verified", servers={pod: str(version) for pod, version in versions.items()}, routers=routers)
+        # The caller is about to re-enable the StatefulSet's rolling updates, so check that spec.version is unchanged.
+        # If spec.version had been reverted, the StatefulSet would roll the old image out to every server.
+        self._require_version()
         return snapshot
 
     def _router_versions(self, snapshot: ClusterSnapshot) -> dict[str, str]:

@@ -8,6 +8,8 @@ RUNBOOK = Declaration(
     disruptions={"upgrade-cluster": Disruption.RESTART},
     rollback="steps.runbooks.upgrade_cluster.rollback:rollback_from_lock",
     rollback_seconds=3600,
+    cluster_lock=True,
+    work_tables=True,
     dry_run=PREFLIGHT,
     account="tiphys-upgrades",
     # Only a manual run may accept an irreversible change, skip the backup, or confirm that GitOps is paused.

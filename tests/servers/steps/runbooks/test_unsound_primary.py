@@ -20,14 +20,19 @@ from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import Switchover
 from steps.runbooks.rolling_restart.step import rolling_restart
 from steps.runbooks.scale_cluster.step import scale_cluster
+from steps.runbooks.set_config.step import set_config
+from steps.runbooks.set_resources.step import set_resources
 from steps.runbooks.set_topology.step import set_topology
 from steps.runbooks.switch_primary.step import switch_primary
+from steps.runbooks.upgrade_cluster.step import check_upgrade
 from tests.help.backups.binlogs import sql
 from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
 from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
 from tests.help.cluster.group_kubelet import primary
 from tests.help.mysql.divergence import catch_up, commit_empty, executed, insert, on_secondary, purge, stopped
 from tests.help.mysql.group import GROUP, ROOT
+from tests.help.runbooks import restarting
+from tests.help.runbooks.restarting import operator_objects as operator_objects  # Imported as a pytest fixture.
 from tests.help.runbooks.switch import NO_APP, switch
 from tests.help.waiting import eventually
 
@@ -274,6 +279,23 @@ def test_runs_are_refused_if_only_unsound_members_could_take_over(kube, group):
         restart_choice(kube)
     assert primary(kube) == "demo-0"
     assert run_advice(refused.value).new_primary == primary(kube) == "demo-1"
+
+
+def test_dry_runs_that_would_restart_the_primary_are_refused_if_only_unsound_members_remain(group, operator_objects):
+    runs = {
+        set_resources: restarting.RESOURCES,
+        set_config: ["--settings=back_log=123"],
+        check_upgrade: restarting.UPGRADE,
+    }
+    diverge(group, 1)
+    for step, arguments in runs.items():
+        restarting.run_step(step, *arguments, "--dry-run=true")
+    diverge(group, 2)
+    for step, arguments in runs.items():
+        with pytest.raises(Refused, match="nothing was changed: .*demo-1 .*demo-2 .*accept=divergence") as refused:
+            restarting.run_step(step, *arguments, "--dry-run=true")
+        assert "accept=divergence" in refused.value.outputs.summary
+    restarting.run_step(set_config, "--settings=long_query_time=3", "--dry-run=true")
 
 
 def scale_to_two():

@@ -54,12 +54,13 @@ def test_reap_undoes_drills_before_slow_upgrade_rollbacks(kube: Kube, monkeypatc
     assert left == [["terminated", "terminated"]], "the drill on b was undone first"
 
 
-def test_run_interrupted_during_rollback_continues_the_rollback(kube: Kube, monkeypatch: Any) -> None:
+@pytest.mark.parametrize("key", ["failure", "failed"], ids=["current", "0.3.0"])
+def test_run_interrupted_during_rollback_continues_the_rollback(kube: Kube, monkeypatch: Any, key: str) -> None:
     cluster(kube, "a", "9.7.4")
     own = upgrade_lock("upgrade-1")
-    cluster_lock.acquire(kube, "a", replace(own, previous_state={**BEFORE, "failed": "a-2 did not rejoin."}))
+    cluster_lock.acquire(kube, "a", replace(own, previous_state={**BEFORE, key: "a-2 did not rejoin."}))
     monkeypatch.setattr(upgrade_cluster, "try_rollback", lambda *given: "It was rolled back to 9.7.3.")
-    monkeypatch.setattr(RollingUpgrade, "run", lambda roll: None)
+    monkeypatch.setattr(RollingUpgrade, "apply", lambda roll: None)
     given = {"backup_max_age": "0", "accept": None, "measure": False, "member_timeout_seconds": 0}
     with pytest.raises(StepError, match=r"a-2 did not rejoin\. It was rolled back to 9\.7\.3\."):
         upgrade_cluster.upgrade_cluster.function(

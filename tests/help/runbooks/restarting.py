@@ -1,0 +1,32 @@
+"""Runs set-resources, set-config and upgrade-cluster on the cluster of `tests.help.cluster.group_cluster`."""
+
+import pytest
+
+from steps.cluster.config.stored import EXTRA_KEY
+from steps.cluster.restarts.revisions import REVISION_LABEL
+from tests.help.local.apiserver import object_of
+
+RESOURCES = ("--memory=4Gi", "--measure=false")
+UPGRADE = ("--version=9.7.4", "--backup-max-age=0", "--measure=false")
+
+
+def run_step(step, *arguments):
+    arguments = ["--namespace=tiphys", "--cluster=demo", "--workflow=run-1", *arguments]
+    return step.call(**step.make_context(step.name, arguments).params)
+
+
+@pytest.fixture
+def operator_objects(kube):
+    """Add the StatefulSet and the ConfigMap that these runbooks read."""
+    containers = [{"name": "mysql", "image": "localhost/host:9.7.3"}]
+    template = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": containers}}
+    spec = {"selector": {"matchLabels": {"a": "b"}}, "serviceName": "demo", "template": template}
+    kube.create("statefulsets", object_of("StatefulSet", "demo", "apps/v1", spec=spec))
+    status = {"observedGeneration": 100, "updateRevision": "first"}
+    kube.patch("statefulsets", "demo", {"status": status}, subresource="status")
+    kube.create("configmaps", object_of("ConfigMap", "demo-initconf", data={EXTRA_KEY: "[mysqld]\n"}))
+    for number in range(3):
+        kube.label("pods", f"demo-{number}", {REVISION_LABEL: "first"})
+    yield
+    kube.delete("statefulsets", "demo")
+    kube.delete("configmaps", "demo-initconf")
