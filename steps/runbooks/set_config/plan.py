@@ -113,7 +113,7 @@ class Plan:
 
     def _stored_changes(self) -> dict[str, str]:
         """Return the new value of each setting that changes in spec.mycnf or the ConfigMap."""
-        changes = {}
+        changes: dict[str, str] = {}
         for texts in ((self.before.mycnf, self.after.mycnf), (self.before.config_map, self.after.config_map)):
             old, new = (settings_of(text or "") for text in texts)
             changes |= {name: new.get(name, "DEFAULT") for name in old | new if old.get(name) != new.get(name)}
