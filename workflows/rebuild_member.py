@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
-from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.rebuild_member.step import rebuild_member, rebuild_preflight
 from workflows.building.approval import approval_of, call_preflight
 from workflows.building.containers import call, container, output_of
-from workflows.building.overrides import AFTER_FAILURE
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import READING
 
@@ -27,7 +25,6 @@ PLANNED = ("claim-uid", "errant-gtids")
 
 
 def build() -> WorkflowTemplate:
-    """Return the `rebuild-member` template. Its exit handler releases the cluster lock after a failure."""
     parameters = workflow_parameters([rebuild_preflight, rebuild_member])
     with runbook(
         "rebuild-member",
@@ -36,15 +33,10 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=[each for each in parameters if each.name not in PLANNED],
         entrypoint="rebuild",
-        on_exit="afterwards",
     ) as template:
         preflight = container(rebuild_preflight, timeout="10m", size=READING)
         rebuild = container(rebuild_member, size=READING)
-        undo = container(drill_undo, timeout="5m")
         approval = approval_of("Delete this member's volume, as the output `plan` describes?")
-        with Steps(name="afterwards"):
-            # Skip cleaning up the test-write table `tiphys.ledger`, because a rebuild does not write to it.
-            call(drill_undo, undo, when=AFTER_FAILURE, values={"keep-ledger": "true"})
         with Steps(name="rebuild"):
             proceeds = call_preflight(rebuild_preflight, preflight, approval)
             values = {name: output_of(rebuild_preflight, name) for name in PLANNED}

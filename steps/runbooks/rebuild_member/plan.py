@@ -64,6 +64,19 @@ class Facts:
         return self.errant.get(self.pod, GtidSet())
 
     @property
+    def server_uuid(self) -> str:
+        """The member's server UUID, or an empty string if neither the member nor the group reports it."""
+        if view := self.topology.views.get(self.pod):
+            return view.own_id
+        member = self.topology.member_in_pod(self.pod)
+        return member.id if member else ""
+
+    @property
+    def may_lose_newer_data(self) -> bool:
+        """Whether most servers are unreachable, so that they may have newer data than the group."""
+        return len(self.topology.unreachable) > self.topology.expected // 2
+
+    @property
     def remaining(self) -> list[str]:
         """Pods of the members that stay available during the rebuild: ONLINE, responding and not being deleted."""
         pods = [member.pod for member in donors(self.topology, self.pod)]
@@ -123,6 +136,12 @@ def losses(facts: Facts) -> dict[str, str]:
             f"({facts.silence})"
         )
     return found
+
+
+def scope(facts: Facts) -> list[str]:
+    """Return what an approval covers. The donors may change, because they must all agree with the primary."""
+    kinds = [*losses(facts), *([NEWER_DATA] if facts.may_lose_newer_data else [])]
+    return [f"the deletion of {facts.claim}", *(f"the loss accept={kind} on {facts.pod}" for kind in kinds)]
 
 
 def describe_gtids(gtids: GtidSet) -> str:
@@ -203,8 +222,7 @@ def _quorum_refusals(facts: Facts, accepted: Collection[str] = ()) -> list[str]:
             f"ONLINE and {majority} are required: {remedy}"
         ]
     # Rebuilding a server that is outside the group does not affect the quorum.
-    # Still refuse if most servers are unreachable, because they may have newer data than the reachable ones.
-    if len(topology.unreachable) >= majority and NEWER_DATA not in accepted:
+    if facts.may_lose_newer_data and NEWER_DATA not in accepted:
         return [
             f"{', '.join(sorted(topology.unreachable))} do not respond and are a majority of the servers, so they may "
             f"hold newer data than the group: start one of them first, or add {NEWER_DATA} to accept to give it up"

@@ -13,6 +13,7 @@ RUNBOOK = Declaration(
     dry_run=PREFLIGHT,
     approval=True,
     account="tiphys-rebuilds",
+    cluster_lock=True,
 )
 
 STEPS = {

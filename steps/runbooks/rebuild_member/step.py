@@ -2,42 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+import signal
 from dataclasses import dataclass, replace
 
 import click
 
-from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.locks.hold import HeldLock, hold_lock
+from steps.cluster import options as shared
 from steps.cluster.locks.record import SUSPENDED
 from steps.cluster.locks.waiting_rollback import after_rebuild
-from steps.cluster.options import dry_run as dry_run_option
-from steps.cluster.options import finding_names
-from steps.cluster.options import workflow as workflow_option
-from steps.cluster.policy.declared import with_declared
-from steps.cluster.policy.production import is_production
-from steps.core.declare import option, parameter, step, target_options
-from steps.core.errors import BadParameters, Refused
+from steps.cluster.policy import approved_plan
+from steps.core.declare import option, option_field, parameter, step
+from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
-from steps.core.report.text import DRY_RUN_REFUSED
+from steps.orchestration.frame.change import Change, Decision, Plan
+from steps.runbooks.rebuild_member import plan as rules
 from steps.runbooks.rebuild_member import result, survey, volume
-from steps.runbooks.rebuild_member.plan import (
-    NAME,
-    Facts,
-    describe_plan,
-    losses,
-    parse_accepted,
-    refusals,
-    resolve_member,
-)
+from steps.runbooks.rebuild_member.runbook import RUNBOOK
 
 MEMBER = Text("a pod name or an ordinal", "a-z0-9.-", 253, first="a-z0-9", last="a-z0-9", example="orders-db-2")
-ACCEPT = finding_names()
+ACCEPT = shared.finding_names()
 UID = Text("a UID", "0-9a-f-", 36)
 GTIDS = Text("a GTID set", "A-Za-z0-9_:,-", 100_000, form="gtids")
 
@@ -61,6 +46,32 @@ accept_option = option(
 )
 
 
+@dataclass(frozen=True, kw_only=True)
+class RebuildOptions(shared.RunOptions):
+    member: str = option_field(member_option)
+    accept: str | None = option_field(accept_option)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RebuildPreflightOptions(RebuildOptions):
+    dry_run: bool = option_field(shared.dry_run)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RebuildMemberOptions(RebuildOptions):
+    timeout_seconds: int = option_field(
+        type=click.IntRange(5, 7 * 86400),
+        default=3600,
+        help="Timeout in seconds for the old server to stop and for the new one to copy the data and catch up.",
+    )
+    claim_uid: str = option_field(
+        required=True, type=UID, help="UID of the claim to delete, from rebuild-preflight's output."
+    )
+    errant_gtids: str | None = option_field(
+        type=GTIDS, default=None, help="The errant-gtids output of rebuild-preflight."
+    )
+
+
 @dataclass(frozen=True)
 class RebuildPreflightOutputs:
     go: bool = parameter("Whether the rebuild continues. False for a dry run.")
@@ -76,133 +87,138 @@ class RebuildMemberOutputs:
     summary: str = parameter("Summary of the rebuild and of the final checks.", is_global=True)
 
 
-@step("rebuild-preflight")
-@target_options
-@workflow_option
-@member_option
-@accept_option
-@dry_run_option
-def rebuild_preflight(
-    namespace: str, cluster: str, workflow: str, member: str, accept: str | None, dry_run: bool
-) -> RebuildPreflightOutputs:
+class Rebuild(Change[RebuildOptions, RebuildMemberOutputs]):
+    """The rebuild of one member. The preflight passes only `options`.
+
+    Args:
+        claim_uid: The only claim that may be deleted.
+        planned: The only errant transactions that may be discarded.
+        seconds: Timeout for the new server.
+    """
+
+    declaration = RUNBOOK
+
+    def __init__(
+        self, options: RebuildOptions, *, claim_uid: str = "", planned: GtidSet | None = None, seconds: int = 0
+    ) -> None:
+        super().__init__(options)
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)  # A stopped step must not go on to delete the claim.
+        self.claim_uid = claim_uid
+        self.planned = planned
+        self.seconds = seconds
+        self.accepted = rules.parse_accepted(options.accept)
+        self.server_uuid = ""
+        self.lines: list[str] = []
+
+    def plan(self) -> Plan:
+        self.pod = rules.resolve_member(self.cluster, self.resource.server_count, self.options.member)
+        is_preflight = self.planned is None
+        self.is_deleted = not (is_preflight or volume.is_in_service(self.kube, self.cluster, self.pod, self.claim_uid))
+        plan = Plan(seconds=self.seconds + CHECK_SECONDS)
+        if not self.is_deleted:
+            self.facts = survey.with_comparisons(self.kube, self._read_facts(), self.credentials)
+            plan.text = f"This would {rules.describe_plan(self.facts, dry_run=False)}"
+            plan.scope = rules.scope(self.facts)
+            if not self.interrupted:  # A resumed run is refused by `apply`, which also releases its lock.
+                plan.refusals = rules.refusals(self.facts, self.accepted, self.planned)
+        plan.state = {"member": self.pod, "claim_uid": self.claim_uid}
+        # Read the lock again, because reap may have finished that rollback during the comparison.
+        if rollback := survey.rollback_waiting_for(self.kube.cluster(self.cluster), self.pod):
+            plan.state = {**plan.state, SUSPENDED: rollback.stored()}
+        return plan
+
+    def lock_refusals(self) -> list[str]:
+        """Leave this check to `read_facts`, which allows the lock of a rollback that waits for the member."""
+        return []
+
+    def refusal(self, plan: Plan, outputs: object) -> StepError:
+        if not self.facts.claim_deleted:
+            return super().refusal(plan, outputs)
+        unfinished = volume.unfinished_message(self.cluster, self.pod)
+        return Refused(f"Refused to delete the pod: {'; '.join(plan.refusals)}. {unfinished}", outputs=outputs)
+
+    def apply(self) -> None:
+        if self.is_deleted:
+            log("run-resumed", member=self.pod, why="the planned claim was already deleted, so nothing more is deleted")
+        else:
+            self._check_and_delete()
+        self.topology = result.wait_for_member(
+            self.kube,
+            self.cluster,
+            self.pod,
+            self.credentials,
+            claim_uid=self.claim_uid,
+            old_uuid=str(self.held.lock.previous_state.get("server_uuid") or ""),
+            seconds=self.seconds,
+        )
+        result.copy_partial_revokes(self.topology, self.pod, self.credentials)
+
+    def verify(self) -> None:
+        comparison = result.verify(self.topology, self.pod, self.credentials)
+        self.server_uuid = self.topology.views[self.pod].own_id
+        self.lines = [
+            f"{self.cluster}: {self.pod} is ONLINE on a new volume and in the metadata as {self.server_uuid}",
+            f"group: {self.topology.summary()}",
+            f"{self.pod} has caught up, and has no GTID that the primary lacks",
+            f"{comparison.summary()}; table contents were not compared",
+            *(f"accepted loss: {loss}" for loss in self.held.lock.previous_state.get("losses") or []),
+        ]
+
+    def conclude(self) -> None:
+        if rollback := self.held.lock.suspended:
+            remaining = after_rebuild(rollback, self.pod)
+            self.held.save({SUSPENDED: remaining})
+            outcome = "will be finished by reap, which then releases the lock" if remaining else "is complete"
+            self.lines.append(f"the rollback of {rollback.workflow} {outcome}")
+        log("member-rebuilt", member=self.pod, server_uuid=self.server_uuid)
+
+    def outputs(self, summary: str) -> RebuildMemberOutputs:
+        return RebuildMemberOutputs(server_uuid=self.server_uuid, summary=summary or "\n  ".join(self.lines))
+
+    def preflight_outputs(self, decision: Decision) -> RebuildPreflightOutputs:
+        return RebuildPreflightOutputs(
+            go=decision.go,
+            needs_approval=decision.needs_approval,
+            claim_uid=self.facts.claim_uid,
+            errant_gtids=str(self.facts.own_errant),
+            plan=decision.text,
+        )
+
+    def _read_facts(self) -> rules.Facts:
+        return survey.read_facts(self.kube, self.cluster, self.pod, self.workflow, self.credentials, self.planned)
+
+    def _check_and_delete(self) -> None:
+        """Repeat the checks under the lock, because the group may have changed during the slow comparison."""
+        earlier = self.facts
+        facts = self.facts = replace(
+            self._read_facts(), donor_comparison=earlier.donor_comparison, own_comparison=earlier.own_comparison
+        )
+        if reasons := rules.refusals(facts, self.accepted, self.planned):
+            raise self.refusal(Plan(refusals=reasons), None)
+        approved_plan.require_covered(rules.scope(facts))
+        old_uuid = facts.server_uuid or earlier.server_uuid
+        self.held.save({"server_uuid": old_uuid, "losses": list(rules.losses(facts).values())})
+        volume.delete(self.kube, self.cluster, self.pod, self.claim_uid)
+
+
+@step("rebuild-preflight", "preflight")
+def rebuild_preflight(options: RebuildPreflightOptions) -> RebuildPreflightOutputs:
     """Check that a member can be rebuilt safely, and show the plan. A dry run ends after this step."""
-    accepted = parse_accepted(accept)
-    kube = client.connect(namespace)
-    # Fail if the cluster's entry in the ConfigMap tiphys-clusters is unreadable, because it might require approval.
-    resource = with_declared(kube, kube.cluster(cluster), strict=True)
-    pod = resolve_member(cluster, resource.server_count, member)
-    credentials = root_credentials(kube, resource)
-    facts = survey.with_comparisons(kube, survey.read_facts(kube, cluster, pod, workflow, credentials), credentials)
-    errant = str(facts.own_errant)
-    if reasons := refusals(facts, accepted):
-        refusal = f"{DRY_RUN_REFUSED if dry_run else 'refused:'} {'; '.join(reasons)}"
-        raise Refused.because(reasons, RebuildPreflightOutputs(False, False, "", errant, refusal))
-    plan = describe_plan(facts, dry_run=dry_run)
-    log("plan-made", plan=plan, dry_run=dry_run)
-    production = is_production(resource.labels)
-    return RebuildPreflightOutputs(not dry_run, production and not dry_run, facts.claim_uid, errant, plan)
+    rebuild = Rebuild(options)
+    outputs = rebuild.preflight(rebuild.preflight_outputs)
+    log("plan-made", plan=outputs.plan, dry_run=options.dry_run)
+    return outputs
 
 
-@step(NAME)
-@target_options
-@workflow_option
-@member_option
-@accept_option
-@option(
-    "--timeout-seconds",
-    type=click.IntRange(5, 7 * 86400),
-    default=3600,
-    help="Timeout in seconds for the old server to stop and for the new one to copy the data and catch up.",
-)
-@option("--claim-uid", required=True, type=UID, help="UID of the claim to delete, from rebuild-preflight's output.")
-@option("--errant-gtids", type=GTIDS, default=None, help="The errant-gtids output of rebuild-preflight.")
-def rebuild_member(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    member: str,
-    accept: str | None,
-    timeout_seconds: int,
-    claim_uid: str,
-    errant_gtids: str | None,
-) -> RebuildMemberOutputs:
+@step(RUNBOOK.name, "change")
+def rebuild_member(options: RebuildMemberOptions) -> RebuildMemberOutputs:
     """Delete a member's claim and pod, and wait until its replacement is ONLINE and agrees with the primary.
 
     A retry uses the state of the PersistentVolumeClaim to determine how far the rebuild got. It is therefore safe even
     if the cluster lock has been released.
     """
-    accepted = parse_accepted(accept)
     try:
-        planned = GtidSet.parse(errant_gtids or "")
+        planned = GtidSet.parse(options.errant_gtids or "")
     except ValueError as error:
         raise BadParameters(f"errant-gtids: {error}. Pass the output of rebuild-preflight.") from error
-    kube = client.connect(namespace)
-    resource = kube.cluster(cluster)
-    pod = resolve_member(cluster, resource.server_count, member)
-    credentials = root_credentials(kube, resource)
-    state: dict[str, object] = {"member": pod, "claim_uid": claim_uid}
-    if rollback := survey.rollback_waiting_for(resource, pod):
-        state[SUSPENDED] = rollback.stored()
-    with hold_lock(kube, cluster, workflow, NAME, state=state, expires_after=timeout_seconds + CHECK_SECONDS) as held:
-        if volume.is_in_service(kube, cluster, pod, claim_uid):
-            _check_and_delete(kube, cluster, pod, credentials, held, claim_uid, accepted, planned)
-        else:
-            log("run-resumed", member=pod, why="the planned claim was already deleted, so nothing more is deleted")
-        saved = held.lock.previous_state
-        old_uuid = str(saved.get("server_uuid") or "")
-        topology = result.wait_for_member(
-            kube, cluster, pod, credentials, claim_uid=claim_uid, old_uuid=old_uuid, seconds=timeout_seconds
-        )
-        result.copy_partial_revokes(topology, pod, credentials)
-        comparison = result.verify(topology, pod, credentials)
-        if rollback := held.lock.suspended:
-            held.save({SUSPENDED: after_rebuild(rollback, pod)})
-    uuid = topology.views[pod].own_id
-    lines = [
-        f"{cluster}: {pod} is ONLINE on a new volume and in the metadata as {uuid}",
-        f"group: {topology.summary()}",
-        f"{pod} has caught up, and has no GTID that the primary lacks",
-        f"{comparison.summary()}; table contents were not compared",
-        *(f"accepted loss: {loss}" for loss in saved.get("losses") or []),
-    ]
-    if rollback:
-        outcome = "will be finished by reap, which then releases the lock" if held.lock.suspended else "is complete"
-        lines.append(f"the rollback of {rollback.workflow} {outcome}")
-    log("member-rebuilt", member=pod, server_uuid=uuid)
-    return RebuildMemberOutputs(uuid, "\n  ".join(lines))
-
-
-def _check_and_delete(
-    kube: Kube,
-    cluster: str,
-    pod: str,
-    credentials: Credentials,
-    held: HeldLock,
-    claim_uid: str,
-    accepted: Collection[str],
-    planned: GtidSet,
-) -> None:
-    """Repeat the safety checks under the cluster lock, then delete the claim and the pod.
-
-    The checks are repeated because the run may have waited hours for approval.
-    """
-
-    def read() -> Facts:
-        return survey.read_facts(kube, cluster, pod, held.lock.workflow, credentials, planned)
-
-    def require_safe(facts: Facts) -> None:
-        reasons = refusals(facts, accepted, planned)
-        if reasons and facts.claim_deleted:
-            unfinished = volume.unfinished_message(cluster, pod)
-            raise Refused(f"Refused to delete the pod: {'; '.join(reasons)}. {unfinished}")
-        if reasons:
-            raise Refused.because(reasons)
-
-    facts = survey.with_comparisons(kube, read(), credentials)
-    require_safe(facts)
-    view, member = facts.topology.views.get(pod), facts.topology.member_in_pod(pod)
-    old_uuid = view.own_id if view else member.id if member else ""
-    held.save({"server_uuid": old_uuid, "losses": list(losses(facts).values())})
-    # Repeat the safety checks, because the group may have changed during the slow comparison of binary logs.
-    require_safe(replace(read(), donor_comparison=facts.donor_comparison, own_comparison=facts.own_comparison))
-    volume.delete(kube, cluster, pod, claim_uid)
+    return Rebuild(options, claim_uid=options.claim_uid, planned=planned, seconds=options.timeout_seconds).run()

@@ -1,5 +1,6 @@
 """Tests of the steps of rebuild-member with a real group and API server. The tests play the part of the controllers."""
 
+import signal
 from contextlib import contextmanager, suppress
 
 import pytest
@@ -21,6 +22,7 @@ from steps.runbooks.rebuild_member import survey, volume
 from steps.runbooks.rebuild_member.step import rebuild_member, rebuild_preflight
 from steps.runbooks.scale_cluster import step as scale_step
 from tests.help.backups.binlogs import sql
+from tests.help.cluster.approval import approve
 from tests.help.cluster.group_cluster import READY, make_cluster
 from tests.help.killing import Killed
 from tests.help.local.apiserver import object_of
@@ -294,6 +296,35 @@ def test_member_that_stops_responding_after_the_plan_is_refused(kube):
     with pytest.raises(Refused, match="accept=unreachable"):
         rebuild(plan)
     assert deleted(kube) == []
+
+
+def test_accepted_loss_that_the_approved_plan_did_not_show_is_refused(kube, monkeypatch, tmp_path):
+    kube.label("innodbclusters", "demo", {"tiphys.dev/environment": "production"})
+    plan = approve(monkeypatch, tmp_path, lambda: preflight(accept="unreachable"))
+    set_address(kube, POD, None)
+    with pytest.raises(Refused, match="does not cover this: the loss accept=unreachable on demo-2"):
+        rebuild(plan, accept="unreachable")
+    assert deleted(kube) == [] and not is_locked(kube)
+
+
+def test_approval_still_holds_after_more_transactions(kube, group, monkeypatch, tmp_path):
+    kube.label("innodbclusters", "demo", {"tiphys.dev/environment": "production"})
+    plan = approve(monkeypatch, tmp_path, preflight)
+    sql(group[0], insert())
+    catch_up(group)
+    with pytest.raises(TimedOut):
+        rebuild(plan)
+    assert deleted(kube) == [CLAIM, POD]
+
+
+def test_stop_signal_ends_the_step_before_the_deletion(monkeypatch):
+    def delete(*_):
+        assert signal.getsignal(signal.SIGTERM) is signal.SIG_DFL
+        raise Killed
+
+    monkeypatch.setattr(volume, "delete", delete)
+    with pytest.raises(Killed):
+        rebuild(preflight())
 
 
 def test_claim_that_another_pod_uses_is_refused(kube):
