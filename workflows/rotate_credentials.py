@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from hera.workflows import Steps, WorkflowTemplate
+from hera.workflows import WorkflowTemplate
 
-from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.rotate_credentials.step import rotate_credentials
-from workflows.building.containers import call, container
-from workflows.building.overrides import AFTER_FAILURE
+from workflows.building.containers import container
 from workflows.building.pack import runbook, workflow_parameters
 
 DESCRIPTION = """\
@@ -21,17 +19,12 @@ and set `trust` to `secret`. All members must be ONLINE. `dry-run` only shows th
 
 
 def build() -> WorkflowTemplate:
-    """Return the `rotate-credentials` template. Its exit handler releases the cluster lock after a failure."""
     with runbook(
         "rotate-credentials",
         title="Rotate credentials",
         summary="Changes the passwords of root, the operator and the Routers.",
         description=DESCRIPTION,
         parameters=workflow_parameters([rotate_credentials]),
-        on_exit="afterwards",
     ) as template:
         container(rotate_credentials)
-        undo = container(drill_undo, timeout="5m")
-        with Steps(name="afterwards"):
-            call(drill_undo, undo, when=AFTER_FAILURE, values={"keep-ledger": "true"})
     return template

@@ -214,3 +214,23 @@ def describe(rotation: Rotation, action: Action, routers: int) -> str:
     previous = "MySQL's present password" if action is Action.APPLY else "the old password"
     steps.append(f"{'keep' if keeps_old else 'discard'} {previous}")
     return f"{rotation.names}: {', '.join(steps)}."
+
+
+def scope(rotation: Rotation, action: Action, routers: int) -> list[str]:
+    """Return what an approval covers for one account. It also covers the rest of an interrupted rotation."""
+    secret = rotation.secret
+    if action is Action.DISCARD and not rotation.has_old:
+        return []
+    changes = []
+    if action in (Action.GENERATE, Action.RESUME):
+        changes.append("a new password")
+    elif action is Action.APPLY:
+        changes.append(f"the password in Secret {secret.name}")
+    if action is Action.DISCARD or secret.account != ROOT:
+        changes.append("discarding the old password")
+    phrases = [f"{change} for {account}" for change in changes for account in rotation.stored]
+    if secret.account == ROUTER and routers:
+        phrases.append("restarting the Routers")
+        if routers == 1:
+            phrases.append("an outage while the only Router restarts")
+    return phrases

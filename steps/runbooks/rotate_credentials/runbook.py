@@ -2,7 +2,9 @@
 
 from steps.core.runbook import PREFLIGHT, Declaration
 
-RUNBOOK = Declaration(name="rotate-credentials", changes=("settings",), dry_run=PREFLIGHT, account="tiphys-credentials")
+RUNBOOK = Declaration(
+    name="rotate-credentials", changes=("settings",), dry_run=PREFLIGHT, account="tiphys-credentials", cluster_lock=True
+)
 
 STEPS = {
     "rotate-credentials": (

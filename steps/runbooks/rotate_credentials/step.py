@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
@@ -9,24 +10,23 @@ import click
 
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.password_hash import matches
-from steps.cluster import client
+from steps.cluster import options as shared
 from steps.cluster.client import Kube
-from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
 from steps.cluster.operator.accounts import ARCHIVER, account_for
-from steps.cluster.options import dry_run as dry_run_option
-from steps.cluster.options import workflow as workflow_option
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import new_password
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster, wait_until
-from steps.core.declare import option, parameter, step, target_options
+from steps.core.declare import option_field, parameter, step
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.polling import now, poll
-from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
-from steps.runbooks.rotate_credentials import plan
-from steps.runbooks.rotate_credentials.plan import NAME, NEITHER, SECRET, SERVER, Action, Rotation
+from steps.core.report.text import numbered, wrapped
+from steps.orchestration.frame.change import Change, Plan
+from steps.runbooks.rotate_credentials import plan as rules
+from steps.runbooks.rotate_credentials.plan import NEITHER, SECRET, SERVER, Action, Rotation
 from steps.runbooks.rotate_credentials.routers import restart_routers, router_problem
+from steps.runbooks.rotate_credentials.runbook import RUNBOOK
 from steps.runbooks.rotate_credentials.secret import OPERATOR, ROOT, ROUTER, publish, read_secret, store_pending
 from steps.runbooks.rotate_credentials.servers import Servers
 
@@ -40,90 +40,176 @@ to the primary. If that fails, it tries each pod with the password from the Secr
 """
 
 
+@dataclass(frozen=True, kw_only=True)
+class RotateCredentialsOptions(shared.RunOptions):
+    accounts: str = option_field(
+        required=True,
+        type=ACCOUNT_LIST,
+        help="Accounts whose passwords to change, separated by commas: root, operator, router.",
+    )
+    discard_old: bool = option_field(
+        type=click.BOOL,
+        default=False,
+        help="Discard the old password instead of setting a new one. Use it after all applications have root's new "
+        "one.",
+    )
+    allow_outage: bool = option_field(
+        type=click.BOOL,
+        default=False,
+        help="Allow the restart of a cluster's only Router. Clients cannot connect through it until it has restarted.",
+    )
+    timeout_seconds: int = option_field(
+        type=click.IntRange(1, 7200),
+        default=300,
+        help="Timeout in seconds for the servers to apply a change, and for each Router to restart.",
+    )
+    dry_run: bool = option_field(shared.dry_run)
+    trust: str = option_field(
+        type=click.Choice([NEITHER, SECRET, SERVER]),
+        default=NEITHER,
+        help="Side to trust if a Secret and MySQL disagree about a password. With `neither`, the run is refused. With "
+        "`server`, both get a new password. With `secret`, MySQL gets the Secret's password, even if it has leaked.",
+    )
+
+
 @dataclass(frozen=True)
 class RotateCredentialsOutputs:
     summary: str = parameter("The result, the plan of a dry run, or the reasons for a refusal.", is_global=True)
     next_command: str = parameter("The command that continues root's rotation, if one is needed.", is_global=True)
 
 
-@step(NAME)
-@target_options
-@workflow_option
-@option(
-    "--accounts",
-    required=True,
-    type=ACCOUNT_LIST,
-    help="Accounts whose passwords to change, separated by commas: root, operator, router.",
-)
-@option(
-    "--discard-old",
-    type=click.BOOL,
-    default=False,
-    help="Discard the old password instead of setting a new one. Use it after all applications have root's new one.",
-)
-@option(
-    "--allow-outage",
-    type=click.BOOL,
-    default=False,
-    help="Allow the restart of a cluster's only Router. Clients cannot connect through it until it has restarted.",
-)
-@option(
-    "--timeout-seconds",
-    type=click.IntRange(1, 7200),
-    default=300,
-    help="Timeout in seconds for the servers to apply a change, and for each Router to restart.",
-)
-@dry_run_option
-@option(
-    "--trust",
-    type=click.Choice([NEITHER, SECRET, SERVER]),
-    default=NEITHER,
-    help="Side to trust if a Secret and MySQL disagree about a password. With `neither`, the run is refused. With "
-    "`server`, both get a new password. With `secret`, MySQL gets the Secret's password, even if it has leaked.",
-)
-def rotate_credentials(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    accounts: str,
-    discard_old: bool,
-    allow_outage: bool,
-    timeout_seconds: int,
-    dry_run: bool,
-    trust: str = NEITHER,
-) -> RotateCredentialsOutputs:
+class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutputs]):
+    """The rotation of the selected accounts. Each method first checks what is still missing."""
+
+    declaration = RUNBOOK
+
+    def __init__(self, options: RotateCredentialsOptions) -> None:
+        super().__init__(options)
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)  # No intermediate state rejects a login, so stop at once.
+        self.actions: list[tuple[Rotation, Action]] = []
+        self.logins: dict[str, str] = {}  # The passwords that must still work after the old ones were discarded.
+        self.lines: list[str] = []
+        self.next_command = ""
+
+    def plan(self) -> Plan:
+        options = self.options
+        accounts = rules.parse_accounts(options.accounts)
+        servers = self.servers = Servers(self.kube, self.resource, options.timeout_seconds)
+        if self.interrupted:
+            goal, deadline = "all members are ONLINE", now() + options.timeout_seconds
+            wait_until(self.kube, self.cluster, servers.login, _members_missing, what=goal, deadline=deadline)
+        snapshot = read_settled_cluster(self.kube, self.cluster, servers.login)
+        reasons = _cluster_refusals(snapshot)
+        if reasons or self.lock_refusals():  # Another run may be changing the accounts.
+            return Plan(refusals=reasons)
+        routers = self.resource.router_count
+        for account in accounts:
+            rotation, differences = _survey(self.kube, snapshot, servers, account)
+            action = rules.choose_action(rotation, self.workflow, options.discard_old, options.trust)
+            reasons += differences or rules.refusals(rotation, action, options.namespace, routers)
+            if account == ROUTER and (rotation.has_old or action is not Action.DISCARD):
+                must_work = action is Action.GENERATE and rotation.is_in_sync
+                reasons += _router_refusals(snapshot, servers, must_work, options.allow_outage)
+            self.actions.append((rotation, action))
+        if reasons:
+            return Plan(refusals=reasons)
+        actions = [rules.describe(rotation, action, routers) for rotation, action in self.actions]
+        log("plan-made", plan="\n".join(numbered(actions)), dry_run=self.dry_run)
+        scope = [phrase for rotation, action in self.actions for phrase in rules.scope(rotation, action, routers)]
+        return Plan(actions=actions, scope=scope, may_grow="the number of Routers")
+
+    def refusal(self, plan: Plan, outputs: object) -> StepError:
+        """Put the reasons into the summary even if the run is not dry, because they contain the commands to run."""
+        return Refused.because(plan.refusals, self.outputs(self.describe_refusal(plan)))
+
+    def apply(self) -> None:
+        for rotation, action in self.actions:
+            self.lines += wrapped(self._rotate(rotation, action))
+
+    def verify(self) -> None:
+        for user, password in self.logins.items():
+            self.servers.verify_login(user, password)
+
+    def outputs(self, summary: str) -> RotateCredentialsOutputs:
+        result = "\n".join([*self.lines, self.next_command]).strip()
+        return RotateCredentialsOutputs(summary=summary or result, next_command=self.next_command)
+
+    def _rotate(self, rotation: Rotation, action: Action) -> str:
+        """Carry out the plan for one account, and return its line of the summary."""
+        secret = rotation.secret
+        if action is Action.DISCARD:
+            if not rotation.has_old:
+                return f"{rotation.names}: there is no old password."
+            self._discard(rotation, secret.password)
+            return f"{rotation.names}: the old password is discarded on every server."
+        password = secret.pending if action is Action.RESUME else secret.password
+        if action is Action.GENERATE:
+            password = new_password()
+            store_pending(self.kube, secret, password)
+        elif action is Action.APPLY and secret.is_writable:
+            # The password stays the same. This only records the run, so that a retry does not start another rotation.
+            publish(self.kube, secret, password, self.workflow)
+        self.servers.add_password(secret.user, password)
+        self.servers.verify_login(secret.user, password)
+        waiting = _clusters_without(self.kube, self.resource, secret.user, password) if rotation.sharing else []
+        if waiting:
+            trust = SECRET if action is Action.APPLY else NEITHER
+            self.next_command = rules.command(waiting[0], self.kube.namespace, ROOT, trust=trust)
+        if waiting and password != secret.password:
+            return (
+                f"{rotation.names}: not finished. Secret {secret.name} keeps the old password until the new one "
+                f"also works on {', '.join(waiting)}. Next, run:"
+            )
+        if action in (Action.GENERATE, Action.RESUME):
+            publish(self.kube, read_secret(self.kube, self.resource, secret.account), password, self.workflow)
+            log("password-published", secret=secret.name)
+            result = f"{rotation.names}: the new password is in Secret {secret.name}."
+        else:
+            result = f"{rotation.names}: MySQL accepts the password that Secret {secret.name} already had."
+        if secret.account == ROOT:
+            return f"{result} {self._advice(rotation, waiting)}"
+        if action is not Action.FINISH or rotation.has_old:
+            self._discard(rotation, password)
+        if action is Action.FINISH and secret.rotated_by != self.workflow:
+            result += " This run only finished an earlier rotation."
+        return f"{result} MySQL's previous one is discarded."
+
+    def _advice(self, rotation: Rotation, waiting: Sequence[str]) -> str:
+        if waiting:
+            return f"It does not work on {', '.join(waiting)} yet. To set it there too, run:"
+        self.next_command = rules.command(self.cluster, self.kube.namespace, ROOT, discard=True)
+        others = f" (also for {', '.join(rotation.sharing)})" if rotation.sharing else ""
+        return f"MySQL's previous one still works. After all applications use the Secret, run{others}:"
+
+    def _discard(self, rotation: Rotation, password: str) -> None:
+        """Move the cluster's own clients to the new password, and discard the old one."""
+        secret = rotation.secret
+        if secret.account == ROUTER:
+            if "routers" not in self.held.lock.previous_state:
+                self.held.save({"routers": [pod["metadata"]["uid"] for pod in self.kube.routers(self.cluster)]})
+            outdated = self.held.lock.previous_state["routers"]
+            restart_routers(self.kube, self.resource, outdated, self.servers.login, self.servers.seconds)
+        elif secret.account == OPERATOR:
+            for _ in poll(OPERATOR_GRACE_SECONDS, interval=1):
+                pass
+        elif rotation.is_in_sync:
+            # The old password would still give access to the binary log, through the password derived from it.
+            archiver = account_for(replace(self.servers.login, password=password), self.resource.uid)
+            self.servers.replace_password(ARCHIVER, archiver.password)
+        if read_secret(self.kube, self.resource, secret.account).password != password:
+            raise StepError(
+                f"Secret {secret.name} was changed during the rotation, so the old password was kept. Run this "
+                "runbook again."
+            )
+        self.servers.discard_old(secret.user)
+        if secret.account != ROOT or rotation.is_in_sync:
+            self.logins[secret.user] = password
+
+
+@step(RUNBOOK.name, "change")
+def rotate_credentials(options: RotateCredentialsOptions) -> RotateCredentialsOutputs:
     """Change the passwords of root, the operator and the Routers. MySQL accepts both passwords during the change."""
-    selected = plan.parse_accounts(accounts)
-    kube = client.connect(namespace)
-    resource = kube.cluster(cluster)
-    servers = Servers(kube, resource, timeout_seconds)
-    if interrupted_run(resource, workflow, NAME):
-        log("run-resumed", why="an earlier attempt was interrupted")
-        goal, deadline = "all members are ONLINE", now() + timeout_seconds
-        wait_until(kube, cluster, servers.login, _members_missing, what=goal, deadline=deadline)
-    snapshot = read_settled_cluster(kube, cluster, servers.login)
-    reasons = [*lock_refusals(resource, workflow), *_cluster_refusals(snapshot)]
-    actions: list[tuple[Rotation, Action]] = []
-    for account in [] if reasons else selected:
-        rotation, differences = _survey(kube, snapshot, servers, account)
-        action = plan.choose_action(rotation, workflow, discard_old, trust)
-        reasons += differences or plan.refusals(rotation, action, namespace, resource.router_count)
-        if account == ROUTER and (rotation.has_old or action is not Action.DISCARD):
-            must_work = action is Action.GENERATE and rotation.is_in_sync
-            reasons += _router_refusals(snapshot, servers, must_work, allow_outage)
-        actions.append((rotation, action))
-    if reasons:
-        refusal = f"{DRY_RUN_REFUSED if dry_run else 'refused:'} {'; '.join(reasons)}"
-        raise Refused.because(reasons, RotateCredentialsOutputs(refusal, ""))
-    text = "\n".join(numbered(plan.describe(rotation, action, resource.router_count) for rotation, action in actions))
-    log("plan-made", plan=text, dry_run=dry_run)
-    if dry_run:
-        return RotateCredentialsOutputs(f"{DRY_RUN}\n{text}", "")
-    with hold_lock(kube, cluster, workflow, NAME) as held:
-        run = _Run(kube, resource, servers, held)
-        results = [run.rotate(rotation, action) for rotation, action in actions]
-    lines = [line for result in results for line in wrapped(result)]
-    return RotateCredentialsOutputs("\n".join([*lines, run.next_command]).strip(), run.next_command)
+    return RotateCredentials(options).run()
 
 
 def _members_missing(snapshot: ClusterSnapshot) -> str:
@@ -204,85 +290,3 @@ def _clusters_without(kube: Kube, cluster: Cluster, user: str, password: str) ->
         return complete and all(matches(each.current, password) for found in stored.values() for each in found)
 
     return [other.name for other in _sharing(kube, cluster) if not has_password(other)]
-
-
-@dataclass
-class _Run:
-    """Makes the changes under the cluster lock. Each method first checks what is still missing."""
-
-    kube: Kube
-    cluster: Cluster
-    servers: Servers
-    held: HeldLock
-    next_command: str = ""
-
-    def rotate(self, rotation: Rotation, action: Action) -> str:
-        """Carry out the plan for one account, and return its line of the summary."""
-        secret = rotation.secret
-        if action is Action.DISCARD:
-            if not rotation.has_old:
-                return f"{rotation.names}: there is no old password."
-            self._discard(rotation, secret.password)
-            return f"{rotation.names}: the old password is discarded on every server."
-        password = secret.pending if action is Action.RESUME else secret.password
-        if action is Action.GENERATE:
-            password = new_password()
-            store_pending(self.kube, secret, password)
-        elif action is Action.APPLY and secret.is_writable:
-            # The password stays the same. This only records the run, so that a retry does not start another rotation.
-            publish(self.kube, secret, password, self.held.lock.workflow)
-        self.servers.add_password(secret.user, password)
-        self.servers.verify_login(secret.user, password)
-        waiting = _clusters_without(self.kube, self.cluster, secret.user, password) if rotation.sharing else []
-        if waiting:
-            trust = SECRET if action is Action.APPLY else NEITHER
-            self.next_command = plan.command(waiting[0], self.kube.namespace, ROOT, trust=trust)
-        if waiting and password != secret.password:
-            return (
-                f"{rotation.names}: not finished. Secret {secret.name} keeps the old password until the new one "
-                f"also works on {', '.join(waiting)}. Next, run:"
-            )
-        if action in (Action.GENERATE, Action.RESUME):
-            publish(self.kube, read_secret(self.kube, self.cluster, secret.account), password, self.held.lock.workflow)
-            log("password-published", secret=secret.name)
-            result = f"{rotation.names}: the new password is in Secret {secret.name}."
-        else:
-            result = f"{rotation.names}: MySQL accepts the password that Secret {secret.name} already had."
-        if secret.account == ROOT:
-            return f"{result} {self._advice(rotation, waiting)}"
-        if action is not Action.FINISH or rotation.has_old:
-            self._discard(rotation, password)
-        if action is Action.FINISH and secret.rotated_by != self.held.lock.workflow:
-            result += " This run only finished an earlier rotation."
-        return f"{result} MySQL's previous one is discarded."
-
-    def _advice(self, rotation: Rotation, waiting: Sequence[str]) -> str:
-        if waiting:
-            return f"It does not work on {', '.join(waiting)} yet. To set it there too, run:"
-        self.next_command = plan.command(self.cluster.name, self.kube.namespace, ROOT, discard=True)
-        others = f" (also for {', '.join(rotation.sharing)})" if rotation.sharing else ""
-        return f"MySQL's previous one still works. After all applications use the Secret, run{others}:"
-
-    def _discard(self, rotation: Rotation, password: str) -> None:
-        """Move the cluster's own clients to the new password, discard the old one, and check that logins work."""
-        secret = rotation.secret
-        if secret.account == ROUTER:
-            if "routers" not in self.held.lock.previous_state:
-                self.held.save({"routers": [pod["metadata"]["uid"] for pod in self.kube.routers(self.cluster.name)]})
-            outdated = self.held.lock.previous_state["routers"]
-            restart_routers(self.kube, self.cluster, outdated, self.servers.login, self.servers.seconds)
-        elif secret.account == OPERATOR:
-            for _ in poll(OPERATOR_GRACE_SECONDS, interval=1):
-                pass
-        elif rotation.is_in_sync:
-            # The old password would still give access to the binary log, through the password derived from it.
-            archiver = account_for(replace(self.servers.login, password=password), self.cluster.uid)
-            self.servers.replace_password(ARCHIVER, archiver.password)
-        if read_secret(self.kube, self.cluster, secret.account).password != password:
-            raise StepError(
-                f"Secret {secret.name} was changed during the rotation, so the old password was kept. Run this "
-                "runbook again."
-            )
-        self.servers.discard_old(secret.user)
-        if secret.account != ROOT or rotation.is_in_sync:
-            self.servers.verify_login(secret.user, password)

@@ -14,10 +14,12 @@ from steps.clients.mysql.password_hash import hash_like, matches
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import ClusterSet
 from steps.cluster.operator.accounts import ARCHIVER, account_for
+from steps.cluster.policy.declaration import PROTECTED
 from steps.core.errors import Refused, TimedOut
 from steps.runbooks.archive_binlogs.account import create_account
 from steps.runbooks.rotate_credentials import servers, step
 from steps.runbooks.rotate_credentials.secret import ACCOUNTS, read_secret
+from tests.help.cluster.approval import approve
 from tests.help.cluster.group_cluster import make_pod, run
 from tests.help.drills.journal import make_book
 from tests.help.killing import Killed
@@ -157,6 +159,21 @@ def test_trusting_the_secret_does_not_call_its_password_new(kube, group, account
     if account == "root":
         follow(done.next_command)
     assert login(kube, account) == kept and (accepted_by(kept), accepted_by(other)) == (3, 0)
+
+
+def test_approved_new_password_does_not_cover_restoring_that_of_the_secret(kube, group, monkeypatch, tmp_path):
+    old = login(kube, "operator")
+    kube.label("innodbclusters", "demo", {PROTECTED: "on"})
+    monkeypatch.setenv("TIPHYS_CAN_ASK", "true")
+    asked = approve(monkeypatch, tmp_path, lambda: rotate("operator", trust="secret"))
+    assert "add a new password" in " ".join(asked.summary.split()) and login(kube, "operator") == old
+    monkeypatch.delenv("TIPHYS_CAN_ASK")
+    alter_user(group, old.user)
+    with pytest.raises(Refused, match="does not cover this: the password in Secret demo-privsecrets"):
+        rotate("operator", trust="secret")
+    assert accepted_by(old) == 0
+    rotate("operator", trust="server")
+    assert accepted_by(login(kube, "operator")) == 3
 
 
 def test_old_password_is_discarded_before_either_way(kube, group):

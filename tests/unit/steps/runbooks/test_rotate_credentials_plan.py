@@ -16,6 +16,7 @@ from steps.runbooks.rotate_credentials.plan import (
     choose_action,
     parse_accounts,
     refusals,
+    scope,
 )
 from steps.runbooks.rotate_credentials.secret import AccountSecret, owner_of
 
@@ -116,3 +117,10 @@ def test_owner_of_a_secret_is_detected(metadata: dict[str, Any], owner: str) -> 
 
 def test_native_hash_has_the_known_value() -> None:
     assert hash_like(NATIVE, "password") == "*2470C0C06DEE42FD1618BB99005ADCA2EC9D1E19"
+
+
+def test_approval_covers_more_routers_and_the_rest_of_a_rotation_but_no_outage():
+    facts = rotation("router", "secret")
+    approved = set(scope(facts, Action.GENERATE, 2))
+    assert set(scope(facts, Action.RESUME, 5)) == approved > set(scope(facts, Action.FINISH, 2))
+    assert set(scope(facts, Action.GENERATE, 1)) - approved == {"an outage while the only Router restarts"}
