@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
-from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.repair_cluster.step import repair_cluster, repair_preflight
 from workflows.building.approval import approval_of, call_preflight
 from workflows.building.containers import call, container, output_of
-from workflows.building.overrides import AFTER_FAILURE
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import READING
 
@@ -26,7 +24,6 @@ PLANNED = "kept-gtids"
 
 
 def build() -> WorkflowTemplate:
-    """Return the `repair-cluster` template. Its exit handler resets the servers' variables after a failure."""
     parameters = workflow_parameters([repair_preflight, repair_cluster])
     with runbook(
         "repair-cluster",
@@ -35,14 +32,10 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=[each for each in parameters if each.name != PLANNED],
         entrypoint="repair",
-        on_exit="afterwards",
     ) as template:
         preflight = container(repair_preflight, timeout="10m", size=READING, s3=True, s3_needed=False)
         repair = container(repair_cluster, size=READING, s3=True, s3_needed=False)
-        undo = container(drill_undo, timeout="5m")
         approval = approval_of("Repair the cluster, as the output `plan` describes?")
-        with Steps(name="afterwards"):
-            call(drill_undo, undo, when=AFTER_FAILURE, values={"keep-ledger": "true"})
         with Steps(name="repair"):
             proceeds = call_preflight(repair_preflight, preflight, approval)
             call(repair_cluster, repair, when=proceeds, values={PLANNED: output_of(repair_preflight, PLANNED)})

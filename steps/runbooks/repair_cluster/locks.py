@@ -1,18 +1,15 @@
-"""Takes the cluster lock for a repair, also from a run that cannot finish because of the outage."""
+"""Lets a repair take over the cluster lock from a run that cannot finish because of the outage."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
 from datetime import UTC, datetime
 
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import is_over, phase_of
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, multi_primary
-from steps.cluster.locks.hold import HeldLock, hold_lock
-from steps.cluster.locks.record import SUSPENDED, ClusterLock
-from steps.core.errors import Refused
+from steps.cluster.locks.hold import HeldLock
+from steps.cluster.locks.record import SUSPENDED
 from steps.runbooks.repair_cluster.runbook import RUNBOOK
 
 
@@ -45,23 +42,18 @@ def lock_refusals(kube: Kube, cluster: str, workflow: str, *, is_running: bool) 
     )
 
 
-@contextmanager
-def repair_lock(kube: Kube, cluster: str, workflow: str, *, is_running: bool, seconds: float) -> Iterator[HeldLock]:
-    """Hold the cluster lock. Another run's lock is restored afterwards, so that its rollback can finish."""
-    if reasons := lock_refusals(kube, cluster, workflow, is_running=is_running):
-        raise Refused.because(reasons)
+def takeover_state(kube: Kube, cluster: str, workflow: str) -> dict[str, object]:
+    """Return the state of a lock that replaces another run's lock. Releasing it restores that lock for its rollback."""
     other = cluster_lock.read(kube.cluster(cluster))
-    state = {SUSPENDED: other.stored()} if other and other.workflow != workflow else {}
-    with hold_lock(kube, cluster, workflow, RUNBOOK.name, state=state, expires_after=seconds) as held:
-        if (suspended := held.lock.suspended) and suspended.fault in (RUNBOOK.name, multi_primary.NAME):
-            _absorb(held, suspended)
-        yield held
+    return {SUSPENDED: other.stored()} if other and other.workflow != workflow else {}
 
 
-def _absorb(held: HeldLock, suspended: ClusterLock) -> None:
-    """Drop a lock that must not be restored.
+def drop_superseded(held: HeldLock) -> None:
+    """Drop a replaced lock that must not be restored.
 
     Multi-primary mode has its own annotation, and this run does the cleanup of an earlier repair.
     """
-    inner = suspended.suspended
-    held.save({SUSPENDED: inner.stored() if inner else None})
+    suspended = held.lock.suspended
+    if suspended and suspended.fault in (RUNBOOK.name, multi_primary.NAME):
+        inner = suspended.suspended
+        held.save({SUSPENDED: inner.stored() if inner else None})

@@ -13,6 +13,7 @@ RUNBOOK = Declaration(
     dry_run="Shows each member's state, the planned actions and what could be lost. This is the default.",
     approval=True,
     account="tiphys-repairs",
+    cluster_lock=True,
 )
 
 STEPS = {

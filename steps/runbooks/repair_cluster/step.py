@@ -2,34 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import signal
 from dataclasses import dataclass, replace
-from typing import Any
 
 import click
 
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster import client
-from steps.cluster.credentials import root_credentials
-from steps.cluster.options import accepted_findings, finding_names
-from steps.cluster.options import workflow as workflow_option
+from steps.cluster.options import RunOptions, accepted_findings, finding_names
 from steps.cluster.policy.declared import with_declared
-from steps.cluster.policy.production import is_production
 from steps.cluster.repair.plan import Request, make_plan
 from steps.cluster.repair.survey import Surveyor
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import pod_name
-from steps.core.declare import StepOption, option, parameter, step, target_options
+from steps.core.declare import StepOption, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.polling import poll
 from steps.core.report.text import DRY_RUN
+from steps.orchestration.frame.change import Change, Decision, Plan
 from steps.runbooks.repair_cluster import locks
 from steps.runbooks.repair_cluster.archive import read_archived
 from steps.runbooks.repair_cluster.repair import SETTLE_SECONDS, Repair
 from steps.runbooks.repair_cluster.runbook import RUNBOOK
-from steps.runbooks.repair_cluster.wording import describe_plan
+from steps.runbooks.repair_cluster.wording import describe_plan, scope
 
 UNREACHABLE = "unreachable"
 MEMBER = Text("a pod name or an ordinal", "a-z0-9.-", 253, first="a-z0-9", last="a-z0-9", example="orders-db-2")
@@ -41,32 +37,53 @@ LOCK_MARGIN_SECONDS = 300
 """Outside a workflow, the cluster lock expires this long after the repair's timeout."""
 
 
-def decision_options(function: Callable[..., Any]) -> Any:
-    """Add the options with which the user overrides a refusal."""
-    accept = option(
-        "--accept",
+# `from` is a Python keyword, so the field needs another name.
+_from_option = click.option(
+    "--from",
+    "winner",
+    cls=StepOption,
+    type=MEMBER,
+    default=None,
+    help="Member whose data is kept if the members' histories conflict or one has errant transactions, as a pod "
+    "name or an ordinal. Its errant transactions spread to all members.",
+)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RepairOptions(RunOptions):
+    """The options with which the user overrides a refusal."""
+
+    accept: str | None = option_field(
         type=finding_names(UNREACHABLE),
         default=None,
         help="Loss to accept. unreachable: go on although transactions may exist that no responding member has.",
     )
-    # `from` is a Python keyword, so the function's parameter needs another name.
-    winner = click.option(
-        "--from",
-        "winner",
-        cls=StepOption,
-        type=MEMBER,
-        default=None,
-        help="Member whose data is kept if the members' histories conflict or one has errant transactions, as a pod "
-        "name or an ordinal. Its errant transactions spread to all members.",
-    )
-    fenced = option(
-        "--fenced",
+    winner: str | None = option_field(_from_option)
+    fenced: str | None = option_field(
         type=MEMBERS,
         default=None,
         help="Members that do not respond and that you have stopped, or isolated from clients and all other members, "
         "separated by commas. If one of them is still in a group, the cluster gets two primaries.",
     )
-    return accept(winner(fenced(function)))
+
+
+@dataclass(frozen=True, kw_only=True)
+class RepairPreflightOptions(RepairOptions):
+    dry_run: bool = option_field(
+        type=click.BOOL,
+        default=True,
+        help="Show the plan without changing anything. Fails if the real run would be refused. Set false to repair.",
+    )
+
+
+@dataclass(frozen=True, kw_only=True)
+class RepairClusterOptions(RepairOptions):
+    timeout_seconds: int = option_field(
+        type=click.IntRange(5, 86400),
+        default=900,
+        help="Timeout in seconds for the repair. A statement that is running at that time is allowed to finish.",
+    )
+    kept_gtids: str | None = option_field(type=GTIDS, default=None, help="The kept-gtids output of repair-preflight.")
 
 
 @dataclass(frozen=True)
@@ -83,100 +100,107 @@ class RepairClusterOutputs:
     summary: str = parameter("The actions taken, and the commands for members that are still out.", is_global=True)
 
 
-@step("repair-preflight")
-@target_options
-@workflow_option
-@decision_options
-@option(
-    "--dry-run",
-    type=click.BOOL,
-    default=True,
-    help="Show the plan without changing anything. Fails if the real run would be refused. Set false to repair.",
-)
-def repair_preflight(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    accept: str | None,
-    winner: str | None,
-    fenced: str | None,
-    dry_run: bool,
-) -> RepairPreflightOutputs:
+class RepairCluster(Change[RepairOptions, RepairClusterOutputs]):
+    """The repair of a cluster. The preflight passes only `options`.
+
+    Args:
+        required: The transactions that the preflight's plan keeps.
+        seconds: Timeout for the repair.
+    """
+
+    declaration = RUNBOOK
+
+    def __init__(self, options: RepairOptions, *, required: GtidSet | None = None, seconds: int = 0) -> None:
+        super().__init__(options)
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)  # A stopped step must not take another action.
+        self.required = required
+        self.seconds = seconds
+        self.primary = ""
+        self.summary = ""
+
+    def plan(self) -> Plan:
+        resource = with_declared(self.kube, self.resource)
+        self.request = replace(_request(resource, self.options), required=self.required or GtidSet())
+        # The archive can only add a refusal that accept=unreachable waives, and the preflight has shown its content.
+        skips_archive = self.required is not None and self.request.accept_unreachable
+        archived, self.archive_note = (None, "") if skips_archive else read_archived(resource)
+        self.surveyor = Surveyor(self.kube, self.cluster, self.credentials, self.request.winner, archived)
+        for _ in poll(SETTLE_SECONDS, interval=1):
+            self.survey = self.surveyor.survey()
+            self.repairs = make_plan(self.survey, self.request)
+            # `Repair` judges a resumed run, because only it knows what the earlier attempt has done.
+            refusals = [] if self.interrupted else list(self.repairs.refusals)
+            if not (refusals and self.repairs.may_clear):
+                break
+        return Plan(
+            refusals=refusals,
+            scope=scope(self.survey, self.repairs),
+            may_grow="the number of transactions and the list of members to rejoin",
+            state=locks.takeover_state(self.kube, self.cluster, self.workflow),
+            seconds=self.seconds + LOCK_MARGIN_SECONDS,
+        )
+
+    def lock_refusals(self) -> list[str]:
+        return locks.lock_refusals(self.kube, self.cluster, self.workflow, is_running=self.repairs.is_running)
+
+    def describe(self, plan: Plan, heading: str) -> str:
+        if self.dry_run and not plan.refusals:
+            heading += " To repair, add -p dry-run=false."
+        repairs = replace(self.repairs, refusals=tuple(plan.refusals))
+        notes = locks.blocking_runs(self.kube, self.cluster, self.workflow)
+        text = describe_plan(self.survey, repairs, self.archive_note, notes, self.options.namespace)
+        return f"{heading}\n{text}".lstrip()
+
+    def describe_refusal(self, plan: Plan) -> str:
+        return self.describe(plan, DRY_RUN if self.dry_run else "")
+
+    def apply(self) -> None:
+        locks.drop_superseded(self.held)
+        self.primary, self.summary = Repair(self.surveyor, self.request, self.held, self.seconds).run()
+
+    def verify(self) -> None:
+        """Do nothing, because `Repair` continues until a write succeeds, and then compares the members."""
+
+    def outputs(self, summary: str) -> RepairClusterOutputs:
+        return RepairClusterOutputs(new_primary=self.primary, summary=summary or self.summary)
+
+    def preflight_outputs(self, decision: Decision) -> RepairPreflightOutputs:
+        source = self.survey.servers.get(self.repairs.source)
+        kept = str(source.held) if source else ""
+        return RepairPreflightOutputs(
+            go=decision.go, needs_approval=decision.needs_approval, kept_gtids=kept, plan=decision.text
+        )
+
+
+@step("repair-preflight", "preflight")
+def repair_preflight(options: RepairPreflightOptions) -> RepairPreflightOutputs:
     """Show the state of each member and the plan for the repair. A dry run ends after this step."""
-    kube = client.connect(namespace)
-    # Fail if the cluster's entry in the ConfigMap tiphys-clusters is unreadable, because it might require approval.
-    resource = with_declared(kube, kube.cluster(cluster), strict=True)
-    request = _request(resource, accept, winner, fenced)
-    archived, archive_note = read_archived(resource)
-    surveyor = Surveyor(kube, cluster, root_credentials(kube, resource), request.winner, archived)
-    for _ in poll(SETTLE_SECONDS, interval=1):
-        survey = surveyor.survey()
-        plan = make_plan(survey, request)
-        if not (plan.refusals and plan.may_clear):
-            break
-    locked = locks.lock_refusals(kube, cluster, workflow, is_running=plan.is_running)
-    plan = replace(plan, refusals=(*plan.refusals, *locked))
-    text = describe_plan(survey, plan, archive_note, locks.blocking_runs(kube, cluster, workflow), namespace)
-    if dry_run:
-        text = f"{DRY_RUN}{'' if plan.refusals else ' To repair, add -p dry-run=false.'}\n{text}"
-    if plan.refusals:
-        raise Refused.because(plan.refusals, RepairPreflightOutputs(False, False, "", text))
-    log("plan-made", plan=text, dry_run=dry_run)
-    kept = str(survey.servers[plan.source].held) if plan.source else ""
-    return RepairPreflightOutputs(not dry_run, is_production(resource.labels) and not dry_run, kept, text)
+    repair = RepairCluster(options)
+    outputs = repair.preflight(repair.preflight_outputs)
+    log("plan-made", plan=outputs.plan, dry_run=options.dry_run)
+    return outputs
 
 
-@step(RUNBOOK.name)
-@target_options
-@workflow_option
-@decision_options
-@option(
-    "--timeout-seconds",
-    type=click.IntRange(5, 86400),
-    default=900,
-    help="Timeout in seconds for the repair. A statement that is running at that time is allowed to finish.",
-)
-@option("--kept-gtids", type=GTIDS, default=None, help="The kept-gtids output of repair-preflight.")
-def repair_cluster(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    accept: str | None,
-    winner: str | None,
-    fenced: str | None,
-    timeout_seconds: int,
-    kept_gtids: str | None,
-) -> RepairClusterOutputs:
+@step(RUNBOOK.name, "change")
+def repair_cluster(options: RepairClusterOptions) -> RepairClusterOutputs:
     """Restart or complete the cluster's group, and write through the Router.
 
     All checks are repeated before each action. The step refuses to start from a server that lacks `kept-gtids`, because
     the cluster may have changed while the run waited for approval.
     """
     try:
-        required = GtidSet.parse(kept_gtids or "")
+        required = GtidSet.parse(options.kept_gtids or "")
     except ValueError as error:
         raise BadParameters(f"kept-gtids: {error}. Pass the output of repair-preflight.") from error
-    kube = client.connect(namespace)
-    resource = with_declared(kube, kube.cluster(cluster))
-    request = replace(_request(resource, accept, winner, fenced), required=required)
-    # The archive can only add a refusal that accept=unreachable waives, and the preflight has shown its content.
-    archived = None if request.accept_unreachable else read_archived(resource)[0]
-    surveyor = Surveyor(kube, cluster, root_credentials(kube, resource), request.winner, archived)
-    is_running = make_plan(surveyor.survey(), request).is_running
-    seconds = timeout_seconds + LOCK_MARGIN_SECONDS
-    with locks.repair_lock(kube, cluster, workflow, is_running=is_running, seconds=seconds) as held:
-        if held.resumed:
-            log("run-resumed", why="an earlier attempt was interrupted")
-        primary, summary = Repair(surveyor, request, held, timeout_seconds).run()
-    return RepairClusterOutputs(primary, summary)
+    return RepairCluster(options, required=required, seconds=options.timeout_seconds).run()
 
 
-def _request(cluster: Cluster, accept: str | None, winner: str | None, fenced: str | None) -> Request:
+def _request(cluster: Cluster, options: RepairOptions) -> Request:
     """Check the parameters against the cluster. Raise Refused if the cluster is being deleted."""
     request = Request(
-        accept_unreachable=UNREACHABLE in accepted_findings(accept, [UNREACHABLE]),
-        winner=_pod(cluster, "from", winner) if winner else "",
-        fenced=frozenset(_pod(cluster, "fenced", name) for name in (fenced or "").split(",") if name),
+        accept_unreachable=UNREACHABLE in accepted_findings(options.accept, [UNREACHABLE]),
+        winner=_pod(cluster, "from", options.winner) if options.winner else "",
+        fenced=frozenset(_pod(cluster, "fenced", name) for name in (options.fenced or "").split(",") if name),
     )
     if cluster.is_being_deleted:
         raise Refused.because(

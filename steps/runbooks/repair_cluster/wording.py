@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 
 from steps.cluster.repair.errant import find_errant
-from steps.cluster.repair.plan import SHOWN_CHARACTERS, Outsider, Plan, Request, describe_gtids
+from steps.cluster.repair.plan import SHOWN_CHARACTERS, Kind, Outsider, Plan, Request, describe_gtids
 from steps.cluster.repair.state import Survey
 from steps.core.report.text import counted, numbered, wrapped
+
+_DESCRIBED_GTIDS = re.compile(r"[\d,]+ transactions? \([^)]*\)")
+"""Matches a result of `describe_gtids`."""
 
 
 def describe_plan(survey: Survey, plan: Plan, archive_note: str, notes: Iterable[str], namespace: str = "") -> str:
@@ -25,6 +29,21 @@ def describe_plan(survey: Survey, plan: Plan, archive_note: str, notes: Iterable
     lines += _section("Spreads to all members:", plan.spreads)
     lines += _section("Could be lost:", plan.losses)
     return "\n".join([*lines, *rebuild_commands(survey.cluster, plan.outsiders, namespace), *notes])
+
+
+def scope(survey: Survey, plan: Plan) -> list[str]:
+    """Return what an approval covers: the source, each loss without its GTIDs, and the members that are kept out.
+
+    The other actions lose no data, and depend on how far the operator has got with its own repair.
+    """
+    phrases = [f"keeping {action.pod} out of the group" for action in plan.actions if action.kind is Kind.EXCLUDE]
+    source = survey.servers.get(plan.source)
+    # A running group keeps its data, whichever member is the primary. One that rejects members may be restarted.
+    if source and (not plan.is_running or source.rejects_members):
+        phrases.append(f"starting from {plan.source}")
+    if not plan.is_running:
+        phrases += [_DESCRIBED_GTIDS.sub("transactions", each) for each in (*plan.losses, *plan.spreads)]
+    return phrases
 
 
 def describe_result(headline: str, actions: list[str], losses: list[str], commands: list[str]) -> str:

@@ -25,6 +25,7 @@ from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.repair_cluster.archive import read_archived
 from steps.runbooks.repair_cluster.step import repair_cluster, repair_preflight
 from tests.help.backups.binlogs import Archived, sql
+from tests.help.cluster.approval import approve
 from tests.help.cluster.group_cluster import make_cluster
 from tests.help.local.apiserver import object_of
 from tests.help.local.platform import own_subnet
@@ -159,6 +160,25 @@ def test_relay_log_is_applied_and_a_leftover_mode_is_corrected(kube, tmp_path):
         assert repair(accept="unreachable", fenced="0").new_primary == "demo-1"
         assert read_topology(kube, "demo").online == 2
         eventually(lambda: sql(other, "SELECT COUNT(*) FROM shop.t") == [(20,)])
+
+
+def test_approval_for_a_running_group_does_not_cover_its_restart(kube, tmp_path, monkeypatch):
+    monkeypatch.setattr(plan, "OPERATOR_SECONDS", 0)
+
+    def ask():
+        return repair_preflight.function("tiphys", "demo", "run-1", dry_run=False)
+
+    with own_group(kube, tmp_path, 1) as (server,):
+        kube.label("innodbclusters", "demo", {"tiphys.dev/environment": "production"})
+        assert approve(monkeypatch, tmp_path, ask).needs_approval
+        sql(server, "CREATE SCHEMA later")
+        assert "No action was needed" in repair().summary
+        sql(server, "STOP GROUP_REPLICATION")
+        with pytest.raises(Refused, match="does not cover this: starting from demo-0"):
+            repair()
+        assert cluster_lock.read(kube.cluster("demo")) is None
+        approve(monkeypatch, tmp_path, ask)
+        assert "bootstrap the group on demo-0" in repair().summary
 
 
 def write_outside_group(server, *statements):

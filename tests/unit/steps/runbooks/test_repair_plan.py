@@ -13,7 +13,7 @@ from steps.cluster.repair.plan import Kind, Plan, Request, make_plan
 from steps.cluster.repair.pods import FINALIZERS, judge_pod, node_problem
 from steps.cluster.repair.state import FORCING, Pod, Status, Survey
 from steps.cluster.topology import Member, View
-from steps.runbooks.repair_cluster.wording import describe_plan
+from steps.runbooks.repair_cluster.wording import describe_plan, scope
 
 GROUP = "8a94f357-aab4-11df-86ab-c80aa9420000"
 ERRANT = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:1"
@@ -323,3 +323,32 @@ def test_only_a_live_kubelet_proves_that_a_server_is_stopped(pod, nodes, stopped
 def test_node_must_be_ready_and_recently_heard_from(status, minutes, trusted) -> None:
     ready = {"type": "Ready", "status": status, "lastHeartbeatTime": (NOW - timedelta(minutes=minutes)).isoformat()}
     assert (node_problem({"status": {"conditions": [ready]}}, NOW) == "") == trusted
+
+
+def beyond_approval(approved, later, request=ACCEPT):
+    before, after = make_plan(approved, request), make_plan(later, request)
+    assert not before.refusals and not after.refusals
+    return sorted(set(scope(later, after)) - set(scope(approved, before)))
+
+
+def test_approval_covers_neither_another_source_nor_another_loss():
+    approved = survey(server(A, 9), server(B), server(C))
+    assert beyond_approval(approved, survey(server(A, 9), server(B), server(C, 11))) == [f"starting from {C}"]
+    assert beyond_approval(approved, survey(server(A, 9), server(B), STOPPED)) == [
+        f"{C} does not respond and could have transactions that {B} lacks"
+    ]
+    from_b = replace(ACCEPT, winner=B)
+    errant = {pod: server(pod, executed=gtids(10, f"{pod}:1")) for pod in PODS}
+    assert beyond_approval(approved, survey(server(A, 9), server(B), errant[C]), from_b) == [
+        f"{C} has transactions that {B} lacks"
+    ]
+    assert beyond_approval(approved, survey(server(A, 9), errant[B], server(C)), from_b) == [
+        f"{B} has transactions that the group never committed"
+    ]
+
+
+def test_approval_covers_more_lost_transactions_and_a_restart_by_the_operator():
+    few, many = (survey(server(A), server(B), server(C, executed=gtids(10, f"{C}:{n}"))) for n in ("1", "1-2000"))
+    assert beyond_approval(few, many, replace(ACCEPT, winner=B)) == []
+    down = survey(server(A), server(B), server(C))
+    assert beyond_approval(down, survey(server(A, 9), server(B, online=(B, C)), server(C, online=(B, C)))) == []
