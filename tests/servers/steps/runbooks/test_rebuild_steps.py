@@ -298,12 +298,13 @@ def test_member_that_stops_responding_after_the_plan_is_refused(kube):
     assert deleted(kube) == []
 
 
-def test_accepted_loss_that_the_approved_plan_did_not_show_is_refused(kube, monkeypatch, tmp_path):
+def test_accepted_loss_that_the_approved_plan_did_not_show_is_refused(kube, group, monkeypatch, tmp_path):
     kube.label("innodbclusters", "demo", {"tiphys.dev/environment": "production"})
     plan = approve(monkeypatch, tmp_path, lambda: preflight(accept="unreachable"))
-    set_address(kube, POD, None)
-    with pytest.raises(Refused, match="does not cover this: the loss accept=unreachable on demo-2"):
-        rebuild(plan, accept="unreachable")
+    with stopped(group, 2):
+        set_address(kube, POD, None)
+        with pytest.raises(Refused, match="does not cover this: the loss accept=unreachable on demo-2"):
+            rebuild(plan, accept="unreachable")
     assert deleted(kube) == [] and not is_locked(kube)
 
 
