@@ -8,7 +8,8 @@ from urllib.parse import urlsplit
 
 import click
 
-from steps.core.declare import option
+from steps.cluster.options import RunOptions
+from steps.core.declare import option, option_field
 from steps.core.parameters import Text
 from steps.drills.faults.registry import FAULTS
 
@@ -151,6 +152,31 @@ app_verify_tls = option(
     default=True,
     help="Whether to verify the application's HTTPS certificate.",
 )
+
+
+@dataclass(frozen=True, kw_only=True)
+class DrillOptions(RunOptions):
+    """The options of both steps of every drill."""
+
+    app_url: str | None = option_field(app_url)
+    app_verify_tls: bool = option_field(app_verify_tls)
+
+
+@dataclass(frozen=True, kw_only=True)
+class MeasureOptions(DrillOptions):
+    """The options of the step that injects a fault."""
+
+    max_write_downtime_seconds: float = option_field(max_write_downtime)
+    max_lost_writes: int = option_field(max_lost_writes)
+    steady_seconds: float = option_field(steady)
+    settle_seconds: float = option_field(settle)
+    timeout_seconds: float = option_field(timeout)
+    write_interval_ms: int = option_field(write_interval)
+    writers: int = option_field(writers)
+    readers: int = option_field(readers)
+    abort_no_quorum_seconds: float = option_field(abort_no_quorum)
+    abort_no_primary_seconds: float = option_field(abort_no_primary)
+    abort_write_downtime_seconds: float = option_field(abort_write_downtime)
 
 
 @dataclass(frozen=True)

@@ -8,10 +8,11 @@ result.
 
 from __future__ import annotations
 
+import os
 import threading
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import asdict
+from dataclasses import asdict, fields
 
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, SERVER_PORT, require_verified_router, session
 from steps.cluster import ledger as ledger_table
@@ -26,7 +27,7 @@ from steps.drills.faults.samples import GroupSnapshot, GroupViewAggregator
 from steps.drills.guards import DrillFacts, require_safe
 from steps.drills.injection import Injection
 from steps.drills.measurement import Measurement
-from steps.drills.options import DrillParameters
+from steps.drills.options import DrillParameters, MeasureOptions
 from steps.drills.sampler import GroupSampler
 from steps.drills.target import (
     as_last_seen,
@@ -38,7 +39,7 @@ from steps.drills.target import (
     rollback_state,
 )
 from steps.drills.workload import http_clients
-from steps.drills.workload.app_endpoint import AppEndpoint
+from steps.drills.workload.app_endpoint import AppEndpoint, find_app_endpoint
 from steps.drills.workload.attempts import STEADY_LIMIT_SECONDS, Attempt, Outcome, steady_since, unsteady
 from steps.drills.workload.clock import Clock, Heartbeat, short_switch_interval
 from steps.drills.workload.http_summary import as_attempts
@@ -52,6 +53,19 @@ WRITES_SECONDS = 0.25
 
 APPLICATION_SECONDS = 30.0
 """Extra time for the application to recover once the group has recovered. A longer outage is reported as ongoing."""
+
+
+def run_drill(
+    options: MeasureOptions, facts: DrillFacts, context: FaultContext, fault: Fault, stop_reason: StopReason
+) -> Measurement:
+    """Run a drill with the options of its step. Parameters that the step lacks keep their defaults."""
+    endpoint = find_app_endpoint(context.kube, options.cluster, options.app_url, verify_tls=options.app_verify_tls)
+    values = asdict(options) | {"app_url": endpoint.url if endpoint else ""}
+    names = values.keys() & {each.name for each in fields(DrillParameters)}
+    parameters = DrillParameters(**{name: values[name] for name in names})
+    by_hand = not os.environ.get("TIPHYS_WORKFLOW")
+    drill = Drill(facts, context, fault, parameters, app_endpoint=endpoint, stop_reason=stop_reason, by_hand=by_hand)
+    return drill.measure()
 
 
 class Drill:

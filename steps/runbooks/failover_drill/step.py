@@ -1,108 +1,66 @@
-"""The steps of a failover drill: the read-only `drill-preflight`, and `drill-measure`, which injects the fault."""
+"""The steps of a failover drill: the read-only `drill-preflight`, and `drill-measure`, which injects the fault.
+
+The drill is not a `Change`. It injects, watches and ends the fault in one process, so that all times come from one
+clock, and a failure after the injection is a result to report. It is never resumed.
+"""
 
 from __future__ import annotations
 
-import os
 from dataclasses import dataclass
 
 from steps.backups.status.backups import backup_status, judge_backups, read_backups
 from steps.cluster import client
-from steps.cluster.options import dry_run as dry_run_option
-from steps.cluster.options import workflow as workflow_option
+from steps.cluster import options as shared
+from steps.cluster.policy import approved_plan
 from steps.cluster.policy.declared import with_declared
-from steps.core.declare import parameter, step, target_options
+from steps.core.declare import option_field, parameter, step
 from steps.core.log import log
 from steps.core.termination import stop_on_sigterm
-from steps.drills import options
+from steps.drills import options as drill_options
 from steps.drills.faults.registry import get_fault
 from steps.drills.guards import describe_plan, read_facts, require_safe
 from steps.drills.measurement import MeasureOutputs, save_outputs
-from steps.drills.options import DrillParameters
-from steps.drills.run import Drill
+from steps.drills.run import run_drill
 from steps.drills.target import choose_target, require_preconditions
 from steps.drills.workload.app_endpoint import find_app_endpoint
 from steps.drills.workload.http_clients import require_answers
 
 
+@dataclass(frozen=True, kw_only=True)
+class FailoverOptions(drill_options.DrillOptions):
+    fault: str = option_field(drill_options.fault)
+    survivor: str = option_field(drill_options.survivor)
+    allow_outage: bool = option_field(drill_options.allow_outage)
+
+    @property
+    def scope(self) -> list[str]:
+        """What an approval covers. These options determine the target's role, which any pod may have by then."""
+        return [f"the fault {self.fault} on {self.cluster}", f"survivor={self.survivor}"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class FailoverPreflightOptions(FailoverOptions):
+    dry_run: bool = option_field(shared.dry_run)
+
+
+@dataclass(frozen=True, kw_only=True)
+class FailoverMeasureOptions(drill_options.MeasureOptions, FailoverOptions):
+    hold_seconds: float = option_field(drill_options.hold)
+
+
 @step("drill-measure")
-@target_options
-@workflow_option
-@options.fault
-@options.max_write_downtime
-@options.max_lost_writes
-@options.steady
-@options.settle
-@options.timeout
-@options.write_interval
-@options.writers
-@options.readers
-@options.hold
-@options.survivor
-@options.allow_outage
-@options.abort_no_quorum
-@options.abort_no_primary
-@options.abort_write_downtime
-@options.app_url
-@options.app_verify_tls
-def drill_measure(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    fault: str,
-    max_write_downtime_seconds: float,
-    max_lost_writes: int,
-    steady_seconds: float,
-    settle_seconds: float,
-    timeout_seconds: float,
-    write_interval_ms: int,
-    writers: int,
-    readers: int,
-    hold_seconds: float,
-    survivor: str,
-    allow_outage: bool,
-    abort_no_quorum_seconds: float,
-    abort_no_primary_seconds: float,
-    abort_write_downtime_seconds: float,
-    app_url: str | None,
-    app_verify_tls: bool,
-) -> MeasureOutputs:
+def drill_measure(options: FailoverMeasureOptions) -> MeasureOutputs:
     """Inject the fault and measure its impact on clients.
 
     The step succeeds even if the fault did not take effect or the drill was aborted. The measurement records this for
     the report.
     """
-    kube = client.connect(namespace)
-    app_endpoint = find_app_endpoint(kube, cluster, app_url, verify_tls=app_verify_tls)
-    parameters = DrillParameters(
-        max_write_downtime_seconds,
-        max_lost_writes,
-        steady_seconds,
-        settle_seconds,
-        timeout_seconds,
-        write_interval_ms,
-        writers,
-        readers,
-        hold_seconds,
-        survivor,
-        allow_outage,
-        abort_no_quorum_seconds,
-        abort_no_primary_seconds,
-        abort_write_downtime_seconds,
-        app_endpoint.url if app_endpoint else "",
-        app_verify_tls,
-    )
+    approved_plan.require_covered(options.scope)
     stop_reason = stop_on_sigterm()
-    facts, context = read_facts(kube, cluster, workflow, allow_outage=allow_outage)
-    drill = Drill(
-        facts,
-        context,
-        get_fault(fault, survivor=survivor),
-        parameters,
-        app_endpoint=app_endpoint,
-        stop_reason=stop_reason,
-        by_hand=not os.environ.get("TIPHYS_WORKFLOW"),
-    )
-    return save_outputs(drill.measure())
+    kube = client.connect(options.namespace)
+    facts, context = read_facts(kube, options.cluster, options.workflow, allow_outage=options.allow_outage)
+    fault = get_fault(options.fault, survivor=options.survivor)
+    return save_outputs(run_drill(options, facts, context, fault, stop_reason))
 
 
 @dataclass(frozen=True)
@@ -113,40 +71,25 @@ class DrillPreflightOutputs:
     plan: str = parameter("The drill's plan and the results of the preflight checks.", is_global=True)
 
 
-@step("drill-preflight")
-@target_options
-@workflow_option
-@options.fault
-@options.survivor
-@options.allow_outage
-@options.app_url
-@options.app_verify_tls
-@dry_run_option
-def drill_preflight(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    fault: str,
-    survivor: str,
-    allow_outage: bool,
-    app_url: str | None,
-    app_verify_tls: bool,
-    dry_run: bool,
-) -> DrillPreflightOutputs:
+@step("drill-preflight", "preflight")
+def drill_preflight(options: FailoverPreflightOptions) -> DrillPreflightOutputs:
     """Check that a drill is allowed and safe, and show its plan. A dry run ends after this step."""
-    kube = client.connect(namespace)
-    facts, context = read_facts(kube, cluster, workflow, allow_outage=allow_outage)
-    selected_fault = get_fault(fault, survivor=survivor)
-    require_safe(facts, selected_fault)
-    target = choose_target(context, selected_fault, facts.topology)
-    require_preconditions(context, selected_fault, target)
-    plan = describe_plan(facts, selected_fault, selected_fault.describe(target), dry_run=dry_run)
-    if selected_fault.outage:
-        resource = with_declared(kube, kube.cluster(cluster))
+    kube = client.connect(options.namespace)
+    facts, context = read_facts(kube, options.cluster, options.workflow, allow_outage=options.allow_outage)
+    fault = get_fault(options.fault, survivor=options.survivor)
+    require_safe(facts, fault)
+    target = choose_target(context, fault, facts.topology)
+    require_preconditions(context, fault, target)
+    plan = describe_plan(facts, fault, fault.describe(target), dry_run=options.dry_run)
+    if fault.outage:
+        resource = with_declared(kube, kube.cluster(options.cluster))
         backups = judge_backups(backup_status(resource, read_backups([resource])))
         summary = "; ".join(f"{finding.check}: {finding.seen}" for finding in backups)
-        plan = f"{plan} Backup status: {summary or 'no backups are configured (label tiphys.dev/backups)'}."
-    if app_endpoint := find_app_endpoint(kube, cluster, app_url, verify_tls=app_verify_tls):
-        plan = f"{plan} Application monitoring: {require_answers(app_endpoint)}."
-    log("plan-made", group=facts.topology.summary(), routers=facts.routers_ready, plan=plan, dry_run=dry_run)
-    return DrillPreflightOutputs(not dry_run, facts.production and not dry_run, target.pod, plan)
+        plan += f" Backup status: {summary or 'no backups are configured (label tiphys.dev/backups)'}."
+    if app_endpoint := find_app_endpoint(kube, options.cluster, options.app_url, verify_tls=options.app_verify_tls):
+        plan += f" Application monitoring: {require_answers(app_endpoint)}."
+    needs_approval = facts.production and not options.dry_run
+    if needs_approval:
+        plan += f" {approved_plan.request(options.scope)} If another pod then has the target's role, it gets the fault."
+    log("plan-made", group=facts.topology.summary(), routers=facts.routers_ready, plan=plan, dry_run=options.dry_run)
+    return DrillPreflightOutputs(go=not options.dry_run, needs_approval=needs_approval, primary=target.pod, plan=plan)

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Any
 
 import click
 
-from steps.core.declare import option
+from steps.core.declare import TargetOptions, option, option_field
 from steps.core.parameters import OBJECT_NAME, Text
 
 
@@ -83,3 +84,36 @@ regression_floor = option(
 dry_run = option(
     "--dry-run", type=click.BOOL, default=False, help="Only check the drills and the cluster, and show the plan."
 )
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListOptions(TargetOptions):
+    """The options of the steps that read the list of drills."""
+
+    workflow: str = option_field(workflow)
+    drills: str = option_field(drills)
+    allow_outage: bool = option_field(allow_outage)
+
+
+@dataclass(frozen=True, kw_only=True)
+class PreflightOptions(ListOptions):
+    dry_run: bool = option_field(dry_run)
+
+
+@dataclass(frozen=True, kw_only=True)
+class SequenceOptions(ListOptions):
+    on_failure: str = option_field(on_failure)
+    steady_limit_seconds: int = option_field(steady_limit)
+    drill_limit_minutes: int = option_field(drill_limit)
+    approved: bool = option_field(
+        type=click.BOOL, default=False, help="Whether the game day and all its drills are approved."
+    )
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReportOptions(TargetOptions):
+    workflow: str = option_field(workflow)
+    min_score: int = option_field(min_score)
+    fail_on_regression: bool = option_field(fail_on_regression)
+    regression_percent: int = option_field(regression_percent)
+    regression_floor_seconds: float = option_field(regression_floor)

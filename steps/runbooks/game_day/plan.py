@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import functools
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -146,6 +146,11 @@ def _entry(text: str, allow_outage: bool) -> Entry:
             f"game day ({OUTAGE}=true)"
         )
     return Entry(fault, template_of(fault), parameters, comparison_key(fault, parameters))
+
+
+def scope(cluster: str, entries: Sequence[Entry]) -> list[str]:
+    """Return what an approval covers. It names no pod or node, because each drill can move the next one's target."""
+    return [f"drill {number} ({entry.label}) on {cluster}" for number, entry in enumerate(entries, 1)]
 
 
 def needs_outage(fault: str) -> bool:

@@ -6,14 +6,15 @@ from dataclasses import dataclass
 
 from steps.clients.kube.kubectl import kubectl
 from steps.cluster import client
+from steps.cluster.policy import approved_plan
 from steps.cluster.policy.declared import read_declarations
 from steps.cluster.policy.production import is_production
-from steps.core.declare import parameter, step, target_options
+from steps.core.declare import parameter, step
 from steps.core.errors import Refused
 from steps.core.log import log
 from steps.core.report.text import DRY_RUN
 from steps.core.report.verdict import count
-from steps.runbooks.game_day import options
+from steps.runbooks.game_day.options import PreflightOptions
 
 
 @dataclass(frozen=True)
@@ -23,21 +24,15 @@ class GameDayPreflightOutputs:
     plan: str = parameter("The game day's plan and the results of the preflight checks.", is_global=True)
 
 
-@step("game-day-preflight")
-@target_options
-@options.workflow
-@options.drills
-@options.allow_outage
-@options.dry_run
-def game_day_preflight(
-    namespace: str, cluster: str, workflow: str, drills: str, allow_outage: bool, dry_run: bool
-) -> GameDayPreflightOutputs:
+@step("game-day-preflight", "preflight")
+def game_day_preflight(options: PreflightOptions) -> GameDayPreflightOutputs:
     """Check the list of drills and the cluster, and show the plan. A dry run ends after this step."""
     from steps.drills.guards import ALLOWED_LABEL, is_switched_off, kill_switch_message, read_kill_switch
     from steps.runbooks.game_day import plan
     from steps.runbooks.game_day.steady_state import check_steady_state
 
-    entries = plan.read(drills, allow_outage=allow_outage)
+    namespace, cluster = options.namespace, options.cluster
+    entries = plan.read(options.drills, allow_outage=options.allow_outage)
     kube = client.connect(namespace)
     declarations = read_declarations(kube)
     resource = declarations.apply(kube.cluster(cluster))
@@ -61,11 +56,15 @@ def game_day_preflight(
         raise Refused.because(reasons)
     production = is_production(labels)
     drill_list = ", ".join(f"{number}. {entry.label}" for number, entry in enumerate(entries, 1))
-    opening = f"{DRY_RUN} This game day would run" if dry_run else "This game day runs"
+    opening = f"{DRY_RUN} This game day would run" if options.dry_run else "This game day runs"
     approval = " A single approval at the start covers all drills." if production else ""
     text = (
         f"{opening} {count(len(entries), 'drill')} on cluster {cluster}: {drill_list}. Each drill waits for a steady "
         f"cluster and runs its own safety checks.{approval} Current state: {status.summary}."
     )
-    log("plan-made", plan=text, dry_run=dry_run)
-    return GameDayPreflightOutputs(not dry_run, production and not dry_run, text)
+    needs_approval = production and not options.dry_run
+    if needs_approval:
+        approved_plan.request(plan.scope(cluster, entries))
+        text += " The approval covers only this list. Each drill chooses its pod or node when it starts."
+    log("plan-made", plan=text, dry_run=options.dry_run)
+    return GameDayPreflightOutputs(go=not options.dry_run, needs_approval=needs_approval, plan=text)

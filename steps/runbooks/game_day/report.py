@@ -10,13 +10,14 @@ from pathlib import Path
 
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
-from steps.core.declare import artifact, parameter, step, target_options
+from steps.core.declare import artifact, parameter, step
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.report.verdict import ERRORS, Outcome
 from steps.drills.report.step import LateReportOutputs, read_verdict
-from steps.runbooks.game_day import drill_runs, history, junit, options, page, state
+from steps.runbooks.game_day import drill_runs, history, junit, page, state
+from steps.runbooks.game_day.options import ReportOptions
 from steps.runbooks.game_day.result import GameDayOptions, Result, evaluate, records_of, to_json
 from steps.runbooks.game_day.run import finalize
 from steps.runbooks.game_day.state import State
@@ -40,64 +41,42 @@ class GameDayLateReportOutputs(LateReportOutputs):
 
 
 @step("game-day-report")
-@target_options
-@options.workflow
-@options.min_score
-@options.fail_on_regression
-@options.regression_percent
-@options.regression_floor
-def game_day_report(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    min_score: int,
-    fail_on_regression: bool,
-    regression_percent: int,
-    regression_floor_seconds: float,
-) -> GameDayReportOutputs:
+def game_day_report(options: ReportOptions) -> GameDayReportOutputs:
     """Evaluate a game day, write its report and add its drills to the history. The exit code reflects the verdict."""
-    criteria = GameDayOptions(min_score, fail_on_regression, regression_percent, regression_floor_seconds)
     with closing(Bucket.from_environment(connections=4)) as bucket:
-        day_state = state.load(bucket, workflow)
+        day_state = state.load(bucket, options.workflow)
         if day_state is None:
-            raise BadParameters(f"The bucket has no saved state for game day {workflow}. Run game-day-run first.")
-        outputs, result = make(bucket, day_state, criteria, outputs_folder())
+            raise BadParameters(
+                f"The bucket has no saved state for game day {options.workflow}. Run game-day-run first."
+            )
+        outputs, result = make(bucket, day_state, _criteria(options), outputs_folder())
     if error := ERRORS.get(result.outcome):
         raise error(f"{result.outcome}: {' '.join(result.reasons)}", outputs=outputs)
     return outputs
 
 
 @step("game-day-late-report")
-@target_options
-@options.workflow
-@options.min_score
-@options.fail_on_regression
-@options.regression_percent
-@options.regression_floor
-def game_day_late_report(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    min_score: int,
-    fail_on_regression: bool,
-    regression_percent: int,
-    regression_floor_seconds: float,
-) -> GameDayLateReportOutputs:
+def game_day_late_report(options: ReportOptions) -> GameDayLateReportOutputs:
     """Write the report of a game day that started but was stopped before its report step."""
-    criteria = GameDayOptions(min_score, fail_on_regression, regression_percent, regression_floor_seconds)
     with closing(Bucket.from_environment(connections=4)) as bucket:
-        day_state = state.load(bucket, workflow)
+        day_state = state.load(bucket, options.workflow)
         if day_state is None:
             log("report-skipped", why="the game day had not started")
             return GameDayLateReportOutputs(False, "", None, None, None)
-        report_key = f"{state.folder(workflow)}/report.json"
-        if report_key in bucket.keys(f"{state.folder(workflow)}/"):
+        report_key = f"{state.folder(options.workflow)}/report.json"
+        if report_key in bucket.keys(f"{state.folder(options.workflow)}/"):
             log("report-skipped", why="the game day already has a report")
             return GameDayLateReportOutputs(False, read_verdict(bucket.get(report_key)), None, None, None)
-        finalize(client.connect(namespace), day_state)
+        finalize(client.connect(options.namespace), day_state)
         state.save(bucket, day_state)
-        outputs, _ = make(bucket, day_state, criteria, outputs_folder())
+        outputs, _ = make(bucket, day_state, _criteria(options), outputs_folder())
         return GameDayLateReportOutputs(True, outputs.verdict, outputs.html, outputs.json, outputs.xml)
+
+
+def _criteria(options: ReportOptions) -> GameDayOptions:
+    return GameDayOptions(
+        options.min_score, options.fail_on_regression, options.regression_percent, options.regression_floor_seconds
+    )
 
 
 def make(

@@ -3,6 +3,9 @@
 `game-day-run` runs each drill as its own Workflow and waits for a steady state before each. It stores its state in the
 bucket and gives the drills deterministic names. It can therefore resume after its pod is lost, or is evicted by one of
 its own drills. The exit handler `game-day-stop` is safe to run at any time.
+
+A game day is not a `Change`. It changes nothing itself, and each drill takes the cluster lock and measures in its own
+process, with one clock.
 """
 
 from __future__ import annotations
@@ -12,8 +15,6 @@ import os
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass
-
-import click
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, Unreachable
@@ -30,8 +31,9 @@ from steps.clients.kube.workflows import (
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.client import Kube
+from steps.cluster.policy import approved_plan
 from steps.core import polling
-from steps.core.declare import option, parameter, step, target_options
+from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
@@ -39,8 +41,10 @@ from steps.core.termination import stop_on_sigterm
 from steps.drills import stop_drills
 from steps.drills.guards import is_switched_off, kill_switch_message, read_kill_switch
 from steps.drills.stop_drills import stopping
-from steps.runbooks.game_day import drill_runs, options, plan, state
+from steps.runbooks.game_day import drill_runs, plan, state
 from steps.runbooks.game_day.drill_runs import report_of, set_owner
+from steps.runbooks.game_day.options import SequenceOptions
+from steps.runbooks.game_day.options import workflow as workflow_option
 from steps.runbooks.game_day.state import DrillRun, State, now
 from steps.runbooks.game_day.steady_state import ClusterStatus, check_steady_state, wait_until_steady
 
@@ -72,40 +76,24 @@ class Rules:
 
 
 @step("game-day-run")
-@target_options
-@options.workflow
-@options.drills
-@options.allow_outage
-@options.on_failure
-@options.steady_limit
-@options.drill_limit
-@option("--approved", type=click.BOOL, default=False, help="Whether the game day and all its drills are approved.")
-def game_day_run(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    drills: str,
-    allow_outage: bool,
-    on_failure: str,
-    steady_limit_seconds: int,
-    drill_limit_minutes: int,
-    approved: bool,
-) -> GameDayRunOutputs:
+def game_day_run(options: SequenceOptions) -> GameDayRunOutputs:
     """Run the drills in sequence, and wait for a steady state before each.
 
     The step succeeds even if drills fail or the game day is stopped. The report shows the outcome.
     """
     stop_reason = stop_on_sigterm()
-    entries = plan.read(drills, allow_outage=allow_outage)
+    entries = plan.read(options.drills, allow_outage=options.allow_outage)
+    approved_plan.require_covered(plan.scope(options.cluster, entries))
+    rules = Rules(
+        options.on_failure, options.steady_limit_seconds, 60.0 * options.drill_limit_minutes, options.approved
+    )
     with closing(Bucket.from_environment(connections=2)) as bucket:
-        stored = state.load(bucket, workflow)
-        kube = client.connect(namespace)
-        day_state = stored or state.State(workflow, namespace, cluster, state.now(), entries)
-        if stored is None:
-            day_state.cluster_uid = kube.cluster(cluster).uid
-        rules = Rules(on_failure, steady_limit_seconds, 60.0 * drill_limit_minutes, approved)
-        day = GameDay(kube, bucket, day_state, rules, stop_reason)
-        day.run()
+        kube = client.connect(options.namespace)
+        day_state = state.load(bucket, options.workflow)
+        if day_state is None:
+            day_state = State(options.workflow, options.namespace, options.cluster, now(), entries)
+            day_state.cluster_uid = kube.cluster(options.cluster).uid
+        GameDay(kube, bucket, day_state, rules, stop_reason).run()
         return GameDayRunOutputs(len(day_state.children), day_state.stopped)
 
 
@@ -317,7 +305,7 @@ class GameDayStopOutputs:
 
 @step("game-day-stop")
 @option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the game day.")
-@options.workflow
+@workflow_option
 def game_day_stop(namespace: str, workflow: str) -> GameDayStopOutputs:
     """Stop a game day's running drills, and wait until each has rolled back its changes."""
     running = stop_drills.stop_all(client.connect(namespace), workflow, STOP_ALL_SECONDS)

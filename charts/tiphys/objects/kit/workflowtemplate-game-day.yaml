@@ -237,6 +237,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: internal_requested_plan
             globalName: internal_requested_plan
             valueFrom:

@@ -177,9 +177,10 @@ def _decide(pod: Object, policy: Policy) -> Decision:
         )
     if owner is None and not policy.unmanaged:
         return decision(Action.REFUSE, "has no controller and would not be recreated; set force=true to allow this")
-    return decision(
-        Action.EVICT, f"loses the data in its emptyDir {', '.join(volumes)}" if volumes and not is_of_cluster else ""
-    )
+    losses = [f"loses the data in its emptyDir {', '.join(volumes)}"] if volumes and not is_of_cluster else []
+    if owner is None:
+        losses.append("is not recreated")
+    return decision(Action.EVICT, " and ".join(losses))
 
 
 def drain_timeout(decisions: Sequence[Decision]) -> int:

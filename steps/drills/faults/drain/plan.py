@@ -29,6 +29,19 @@ def sentence(inventory: NodeInventory, options: DrainOptions, seconds: int, *, h
     return f"{switchover}{cordoned}, evict {pods} within {seconds} s, and restore the node after hold-seconds"
 
 
+def scope(inventory: NodeInventory) -> list[str]:
+    """Return what an approval covers. It names no pod, because pods are replaced and rescheduled at any time."""
+    phrases = [f"draining {inventory.node}"]
+    if inventory.is_primary:
+        phrases.append("a change of the primary")
+    for decision in inventory.to_evict:
+        if decision.cluster:
+            phrases.append(f"evicting a server of {decision.cluster}")
+        if decision.why:
+            phrases.append(f"evicting a pod in {decision.namespace} that {decision.why}")
+    return phrases
+
+
 def plan(
     facts: DrillFacts,
     inventory: NodeInventory,

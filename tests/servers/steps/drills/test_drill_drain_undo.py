@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -16,17 +17,23 @@ from steps.clients.kube import cordon
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.policy import approved_plan
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.drills.faults.drain.fault import DrainNode, uncordon_all
 from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
+from steps.drills.faults.drain.plan import scope
 from steps.drills.faults.evidence import Target
 from steps.drills.faults.fault import FaultContext
 from steps.drills.guards import refusals
+from steps.runbooks.node_drain_drill import step
 from steps.runbooks.reap.step import reap
 from tests.help import PROJECT
+from tests.help.cluster.approval import approve
 from tests.help.drills.facts import facts, topology
 from tests.help.drills.journal import make_book
 from tests.help.drills.story import measurement
+from tests.help.killing import Killed
+from tests.help.local.apiserver import object_of
 from tests.help.soak import soak_but
 from tests.help.waiting import eventually
 
@@ -94,6 +101,35 @@ def test_node_is_found_by_role_or_name(kube: Kube) -> None:
         inspect_node(kube, "demo", topology(), replace(OPTIONS, target="node"))
     with pytest.raises(Refused, match="instead of 'node-2'"):
         inspect_node(kube, "demo", topology(), replace(OPTIONS, node="node-2"))
+
+
+def test_approval_covers_more_pods_but_no_other_node_or_loss(kube, monkeypatch, tmp_path):
+    monkeypatch.setattr(step, "read_facts", lambda *_: (facts(), None))
+    monkeypatch.setattr(step, "run_drill", Mock(side_effect=Killed))
+    approve(
+        monkeypatch, tmp_path, lambda: approved_plan.request(scope(inspect_node(kube, "demo", topology(), OPTIONS)))
+    )
+    owners = kube.get("pods", "demo-0")["metadata"]["ownerReferences"]
+
+    def add_pod(name, owners, **spec):
+        spec |= {"containers": [{"name": "app", "image": "localhost/host:1"}], "nodeName": "node-1"}
+        pod = object_of("Pod", name, spec=spec)
+        pod["metadata"]["ownerReferences"] = owners
+        kube.create("pods", pod)
+
+    def drain(**options):
+        target = {"namespace": "tiphys", "cluster": "demo", "workflow": "run-1"}
+        step.drain_measure.call(**target, force=True, delete_emptydir_data=True, **options)
+
+    add_pod("web", owners)
+    with pytest.raises(Killed):
+        drain()
+    with pytest.raises(Refused, match="does not cover this: draining node-2"):
+        drain(target="secondary")
+    add_pod("cache", owners, volumes=[{"name": "data", "emptyDir": {}}])
+    add_pod("debug", [])
+    with pytest.raises(Refused, match="that is not recreated, .* that loses the data in its emptyDir data"):
+        drain()
 
 
 @pytest.mark.parametrize(
