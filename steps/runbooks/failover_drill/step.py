@@ -34,7 +34,7 @@ class FailoverOptions(drill_options.DrillOptions):
 
     @property
     def scope(self) -> list[str]:
-        """What an approval covers. These options determine the target's role, which any pod may have by then."""
+        """The scope of an approval. These options determine the role of the target, which any pod may have."""
         return [f"the fault {self.fault} on {self.cluster}", f"survivor={self.survivor}"]
 
 
