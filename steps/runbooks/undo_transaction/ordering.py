@@ -5,7 +5,7 @@ from __future__ import annotations
 import mmap
 import sqlite3
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -32,8 +32,8 @@ def order(store: Store) -> None:
     store.db.executescript(_SPREAD_CONFLICTS)
     size = (store.value("SELECT MAX(id) FROM changes") or 0) + 1
     with ExitStack() as stack:
-        arrays = [_disk_array(stack, store.folder, size) for _ in range(6)]
-        store.db.executemany("UPDATE changes SET level = ?, cycle = ? WHERE id = ?", _components(store.db, *arrays))
+        components = _components(store.db, lambda: _disk_array(stack, store.folder, size))
+        store.db.executemany("UPDATE changes SET level = ?, cycle = ? WHERE id = ?", components)
     store.db.execute("CREATE INDEX in_order ON changes (level, cycle, tbl) WHERE conflict IS NULL")
 
 
@@ -44,9 +44,15 @@ def _disk_array(stack: ExitStack, folder: Path, size: int) -> memoryview:
     return stack.enter_context(memoryview(stack.enter_context(mmap.mmap(file.fileno(), 0))).cast("i"))
 
 
-def _components(db: sqlite3.Connection, *arrays: memoryview) -> Iterator[tuple[int, int, int]]:
+def _components(db: sqlite3.Connection, new_array: Callable[[], memoryview]) -> Iterator[tuple[int, int, int]]:
     """Yield (level, cycle, ID) for the changes in the dependency graph, using Tarjan's algorithm (iteratively)."""
-    index, low, last_edge, caller, below, level = arrays
+    # Each array is indexed by the ID of a change. IDs start at 1, so 0 means none.
+    index = new_array()  # Position in the order of visits.
+    low = new_array()  # Lowest index that the change is known to reach, or _FINISHED once its component is complete.
+    last_edge = new_array()  # The last dependency that was examined.
+    caller = new_array()  # The change to return to, which replaces the call stack.
+    below = new_array()  # The next change on the stack of unfinished changes, which starts at `top`.
+    level = new_array()  # Length of the longest chain of components that must be undone first.
     next_edge = "SELECT MIN(needs) FROM edges WHERE change = ? AND needs > ?"
     visited = top = 0
     loops = "SELECT 1 FROM edges WHERE change = ?1 AND needs = ?1"

@@ -146,12 +146,22 @@ def undo_preflight(
     tables: str | None = None,
 ) -> UndoPreflightOutputs:
     """Compare the transactions' rows with the live tables, and report what an undo would change."""
-    gtids, skip = parse_gtids("gtid", gtid), on_conflict == "skip"
+    gtids = parse_gtids("gtid", gtid)
     kube = client.connect(namespace)
     # Fail if the labels declared for the cluster cannot be read, because they might mark it as a production cluster.
     resource = with_declared(kube, kube.cluster(cluster), strict=True)
-    request = Request(gtids, workflow, False, skip, batch_rows, rows_per_second, history or "", stop_on_sigterm())
-    request = replace(request, by_column=level == "column", tables=split_patterns(tables))
+    request = Request(
+        gtids=gtids,
+        workflow=workflow,
+        apply=False,
+        skip_conflicts=on_conflict == "skip",
+        batch_rows=batch_rows,
+        rows_per_second=rows_per_second,
+        history=history or "",
+        should_stop=stop_on_sigterm(),
+        by_column=level == "column",
+        tables=split_patterns(tables),
+    )
     production = is_production(resource.labels)
     if reasons := lock_refusals(resource, workflow):
         result = Result(cluster, gtids, Verdict.REFUSED, problem=str(Refused.because(reasons)))
@@ -182,11 +192,22 @@ def undo_transaction(
     tables: str | None = None,
 ) -> UndoOutputs:
     """Reverse the row changes of transactions in batches. A retry continues after the last committed batch."""
-    gtids, skip = parse_gtids("gtid", gtid), on_conflict == "skip"
+    gtids = parse_gtids("gtid", gtid)
     kube = client.connect(namespace)
-    request = Request(gtids, workflow, True, skip, batch_rows, rows_per_second, history or "", stop_on_sigterm())
+    request = Request(
+        gtids=gtids,
+        workflow=workflow,
+        apply=True,
+        skip_conflicts=on_conflict == "skip",
+        batch_rows=batch_rows,
+        rows_per_second=rows_per_second,
+        history=history or "",
+        should_stop=stop_on_sigterm(),
+        by_column=level == "column",
+        tables=split_patterns(tables),
+    )
     with hold_lock(kube, cluster, workflow, NAME, expires_after=LOCK_SECONDS) as held:
-        request = replace(request, resumed=held.resumed, by_column=level == "column", tables=split_patterns(tables))
+        request = replace(request, resumed=held.resumed)
         return _conclude(_undo(kube, kube.cluster(cluster), request), namespace, [])
 
 
