@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
-from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.undo_transaction.step import undo_preflight, undo_transaction
 from workflows.building.approval import approval_of, call_preflight
 from workflows.building.containers import call, container
 from workflows.building.drills import with_artifact_folder
-from workflows.building.overrides import AFTER_FAILURE
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MOVING
 
@@ -26,10 +24,6 @@ needs an approval.
 
 
 def build() -> WorkflowTemplate:
-    """Return the `undo-transaction` template.
-
-    After a failure, its exit handler releases the cluster lock and drops the work tables.
-    """
     with runbook(
         "undo-transaction",
         title="Undo transactions",
@@ -37,16 +31,12 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=workflow_parameters([undo_preflight, undo_transaction]),
         entrypoint="undo",
-        on_exit="afterwards",
     ) as template:
         preflight, apply = (
             with_artifact_folder(container(step, s3=True, s3_needed=False, backup_key=True, size=MOVING))
             for step in (undo_preflight, undo_transaction)
         )
-        clean_up = container(drill_undo, timeout="5m")
         approval = approval_of("Change the rows, as the output `summary` and the report describe?")
-        with Steps(name="afterwards"):
-            call(drill_undo, clean_up, when=AFTER_FAILURE, values={"keep-ledger": "false"})
         with Steps(name="undo"):
             proceeds = call_preflight(undo_preflight, preflight, approval)
             call(undo_transaction, apply, when=proceeds)

@@ -54,6 +54,12 @@ class TableResult:
     def planned(self) -> int:
         return self.insert + self.update + self.delete
 
+    @property
+    def actions(self) -> dict[str, int]:
+        """The number of rows for each kind of change that the table needs."""
+        counts = {"insert": self.insert, "update": self.update, "delete": self.delete}
+        return {action: rows for action, rows in counts.items() if rows}
+
 
 @dataclass
 class Result:
@@ -98,6 +104,12 @@ class Result:
         return self.planned if self.verdict == Verdict.PLANNED else self.undone
 
     @property
+    def scope(self) -> list[str]:
+        """The transactions, and the kinds of change in each table, which an approval covers."""
+        changes = [f"{action} rows in {table.name}" for table in self.tables for action in table.actions]
+        return [f"undo {self.gtids}", *changes]
+
+    @property
     def remarks(self) -> list[str]:
         """The notes, and the effect that `level=column` would have."""
         if self.avoidable is None:
@@ -129,8 +141,7 @@ class Result:
         """Return summary lines: the overall outcome, then the row counts of each table. They contain no row values."""
         lines = [self.sentence]
         for table in self.tables[:SUMMARY_TABLES]:
-            actions = {"insert": table.insert, "update": table.update, "delete": table.delete}
-            parts = [f"{action} {number:,}" for action, number in actions.items() if number]
+            parts = [f"{action} {rows:,}" for action, rows in table.actions.items()]
             if self.verdict == Verdict.INCOMPLETE and table.undone != table.planned:
                 parts.append(f"{table.undone:,} of them done")
             if table.conflicts:

@@ -14,6 +14,7 @@ import mysql.connector
 
 from steps.clients.mysql.connection import SERVER_PORT, quoted, session
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.policy import approved_plan
 from steps.cluster.work_tables import remove_leftovers
 from steps.core import polling
 from steps.core.errors import Refused, StepError, Temporary
@@ -185,6 +186,8 @@ class _Attempt:
         if not (result.planned or result.conflicts or result.undone):
             result.verdict = Verdict.NOTHING_TO_DO
         elif request.apply:
+            if not result.undone:  # Once the run has committed a batch, it finishes the undo.
+                approved_plan.require_covered(result.scope)
             # Mark the count of undone rows as uncertain until the binlog is reread, in case a COMMIT goes unconfirmed.
             result.uncounted = True
             self._apply()

@@ -10,6 +10,8 @@ RUNBOOK = Declaration(
     changes=("data",),
     dry_run="Reports the rows that would change, and the conflicts.",
     approval=True,
+    cluster_lock=True,
+    work_tables=True,
 )
 
 STEPS = {

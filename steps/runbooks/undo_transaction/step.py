@@ -1,6 +1,7 @@
 """The steps of undo-transaction.
 
-The preflight makes the plan for a dry run or an approval. The undo step makes its own under the cluster lock.
+The preflight makes the plan for a dry run or an approval. The undo step is not a `Change`, and takes the cluster lock
+itself: it plans under that lock, in the MySQL session that applies the plan, and plans again after each failover.
 """
 
 from __future__ import annotations
@@ -9,7 +10,6 @@ import os
 from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
 
 import click
 
@@ -19,22 +19,21 @@ from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import require_writable
 from steps.cluster.credentials import root_credentials
+from steps.cluster.locks import journal
 from steps.cluster.locks.hold import hold_lock, lock_refusals
-from steps.cluster.options import workflow as workflow_option
+from steps.cluster.options import RunOptions
+from steps.cluster.policy import approved_plan
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.policy.production import is_production
 from steps.cluster.resource import Cluster
 from steps.cluster.topology import read_topology
-from steps.core.declare import artifact, option, parameter, step, target_options
+from steps.core.declare import artifact, option_field, parameter, step
 from steps.core.errors import Incomplete, Refused, Temporary
-from steps.core.outputs import outputs_folder
+from steps.core.outputs import outputs_folder, report_unchanged
 from steps.core.parameters import Text
 from steps.core.termination import stop_on_sigterm
 from steps.runbooks.undo_transaction.request import BATCH_ROWS, CONFLICTS_FILE, ROWS_PER_SECOND, LiveCluster, Request
 from steps.runbooks.undo_transaction.result import Result, Verdict
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 NAME = "undo-transaction"
 GTIDS = Text("a GTID set", "A-Za-z0-9_:,-", 100_000, form="gtids")
@@ -46,64 +45,74 @@ MAX_GTIDS_LENGTH = 10_000
 Argo stores several copies of each output in the Workflow object, which is limited to 1 MiB.
 """
 
-Function = TypeVar("Function")
+
+@dataclass(frozen=True, kw_only=True)
+class _Transactions(RunOptions):
+    gtid: str = option_field(required=True, type=GTIDS, help="GTID set of the transactions to undo.")
+    on_conflict: str = option_field(
+        type=click.Choice(["refuse", "skip"]),
+        default="refuse",
+        help="Action to take if rows were changed again after the transactions. With `refuse`, the run changes "
+        "nothing. With `skip`, it undoes the other rows and ends with the verdict `incomplete`.",
+    )
+    rows_per_second: int = option_field(
+        type=click.IntRange(0, 10_000_000),
+        default=ROWS_PER_SECOND,
+        help="Maximum number of rows to change per second, or 0 for no limit.",
+    )
+    batch_rows: int = option_field(
+        type=click.IntRange(1, 100_000),
+        default=BATCH_ROWS,
+        help="Maximum number of rows per transaction. Batches are smaller if they would take longer than 0.2 s.",
+    )
+    history: str | None = option_field(
+        type=HISTORY,
+        default=None,
+        help="ID of the binlog history in which you found the transactions. Required only if a fork has made "
+        "their GTIDs ambiguous.",
+    )
 
 
-def undo_options(function: Function) -> Function:
-    """Declare the options that the preflight and the main step share."""
-    options: list[Callable[[Function], Function]] = [
-        target_options,
-        workflow_option,
-        option("--gtid", required=True, type=GTIDS, help="GTID set of the transactions to undo."),
-        option(
-            "--on-conflict",
-            type=click.Choice(["refuse", "skip"]),
-            default="refuse",
-            help="Action to take if rows were changed again after the transactions. With `refuse`, the run changes "
-            "nothing. With `skip`, it undoes the other rows and ends with the verdict `incomplete`.",
-        ),
-        option(
-            "--rows-per-second",
-            type=click.IntRange(0, 10_000_000),
-            default=ROWS_PER_SECOND,
-            help="Maximum number of rows to change per second, or 0 for no limit.",
-        ),
-        option(
-            "--batch-rows",
-            type=click.IntRange(1, 100_000),
-            default=BATCH_ROWS,
-            help="Maximum number of rows per transaction. Batches are smaller if they would take longer than 0.2 s.",
-        ),
-        option(
-            "--history",
-            type=HISTORY,
-            default=None,
-            help="ID of the binlog history in which you found the transactions. Required only if a fork has made "
-            "their GTIDs ambiguous.",
-        ),
-    ]
-    for declare in reversed(options):
-        function = declare(function)
-    return function
-
-
-def scope_options(function: Function) -> Function:
-    """Declare the options that limit the undo to some columns or tables."""
-    level: Callable[[Function], Function] = option(
-        "--level",
+@dataclass(frozen=True, kw_only=True)
+class UndoOptions(_Transactions):
+    level: str = option_field(
         type=click.Choice(["row", "column"]),
         default="row",
         help="Unit to restore. With `row`, any later change to a row is a conflict. With `column`, an update is "
         "undone only in the columns that it changed, and later changes to other columns are kept.",
     )
-    tables: Callable[[Function], Function] = option(
-        "--tables",
+    tables: str | None = option_field(
         type=PATTERNS,
         default=None,
         help="Comma-separated tables to undo (schema.table); * and ? are wildcards. Changes to other tables are "
         "kept. By default, all tables are undone.",
     )
-    return level(tables(function))
+
+    def request(self) -> Request:
+        """Return the request to plan the undo. It stops early after a SIGTERM."""
+        return Request(
+            gtids=parse_gtids("gtid", self.gtid),
+            workflow=self.workflow,
+            skip_conflicts=self.on_conflict == "skip",
+            batch_rows=self.batch_rows,
+            rows_per_second=self.rows_per_second,
+            history=self.history or "",
+            should_stop=stop_on_sigterm(),
+            by_column=self.level == "column",
+            tables=split_patterns(self.tables),
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
+class _DryRun(_Transactions):
+    dry_run: bool = option_field(
+        type=click.BOOL, default=True, help="Only show the plan. Set it to false to change the rows."
+    )
+
+
+@dataclass(frozen=True, kw_only=True)
+class UndoPreflightOptions(UndoOptions, _DryRun):
+    """The order of the base classes puts `dry-run` before `level` in the template's form."""
 
 
 @dataclass(frozen=True)
@@ -128,87 +137,46 @@ class UndoPreflightOutputs(UndoOutputs):
     needs_approval: bool = parameter("Whether the undo requires approval, as in production.", default=False)
 
 
-@step("undo-preflight")
-@undo_options
-@option("--dry-run", type=click.BOOL, default=True, help="Only show the plan. Set it to false to change the rows.")
-@scope_options
-def undo_preflight(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    gtid: str,
-    on_conflict: str,
-    rows_per_second: int,
-    batch_rows: int,
-    history: str | None,
-    dry_run: bool,
-    level: str = "row",
-    tables: str | None = None,
-) -> UndoPreflightOutputs:
+@step("undo-preflight", "preflight")
+def undo_preflight(options: UndoPreflightOptions) -> UndoPreflightOutputs:
     """Compare the transactions' rows with the live tables, and report what an undo would change."""
-    gtids = parse_gtids("gtid", gtid)
-    kube = client.connect(namespace)
+    request = options.request()
+    kube = client.connect(options.namespace)
     # Fail if the labels declared for the cluster cannot be read, because they might mark it as a production cluster.
-    resource = with_declared(kube, kube.cluster(cluster), strict=True)
-    request = Request(
-        gtids=gtids,
-        workflow=workflow,
-        apply=False,
-        skip_conflicts=on_conflict == "skip",
-        batch_rows=batch_rows,
-        rows_per_second=rows_per_second,
-        history=history or "",
-        should_stop=stop_on_sigterm(),
-        by_column=level == "column",
-        tables=split_patterns(tables),
-    )
+    resource = with_declared(kube, kube.cluster(options.cluster), strict=True)
     production = is_production(resource.labels)
-    if reasons := lock_refusals(resource, workflow):
-        result = Result(cluster, gtids, Verdict.REFUSED, problem=str(Refused.because(reasons)))
-    elif dry_run or production:
+    if reasons := lock_refusals(resource, options.workflow):
+        result = Result(options.cluster, request.gtids, Verdict.REFUSED, problem=str(Refused.because(reasons)))
+    elif options.dry_run or production:
         result = _undo(kube, resource, request)
     else:
-        result = Result(cluster, gtids, deferred=True)
+        result = Result(options.cluster, request.gtids, deferred=True)
     planned = result.verdict == Verdict.PLANNED
-    advice = ["Nothing was changed. To undo, submit the same command with -p dry-run=false."]
-    outputs = _conclude(result, namespace, advice if planned and dry_run else [])
-    go = planned and not dry_run
-    return UndoPreflightOutputs(**vars(outputs), go=go, needs_approval=go and production)
+    go = planned and not options.dry_run
+    needs_approval = go and production
+    advice = []
+    if needs_approval:
+        advice.append(approved_plan.request(result.scope, "the number of rows"))
+    elif planned and options.dry_run:
+        advice.append("Nothing was changed. To undo, submit the same command with -p dry-run=false.")
+    outputs = _conclude(result, options.namespace, advice)
+    return UndoPreflightOutputs(**vars(outputs), go=go, needs_approval=needs_approval)
 
 
-@step(NAME)
-@undo_options
-@scope_options
-def undo_transaction(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    gtid: str,
-    on_conflict: str,
-    rows_per_second: int,
-    batch_rows: int,
-    history: str | None,
-    level: str = "row",
-    tables: str | None = None,
-) -> UndoOutputs:
+@step(NAME, "change")
+def undo_transaction(options: UndoOptions) -> UndoOutputs:
     """Reverse the row changes of transactions in batches. A retry continues after the last committed batch."""
-    gtids = parse_gtids("gtid", gtid)
-    kube = client.connect(namespace)
-    request = Request(
-        gtids=gtids,
-        workflow=workflow,
-        apply=True,
-        skip_conflicts=on_conflict == "skip",
-        batch_rows=batch_rows,
-        rows_per_second=rows_per_second,
-        history=history or "",
-        should_stop=stop_on_sigterm(),
-        by_column=level == "column",
-        tables=split_patterns(tables),
-    )
-    with hold_lock(kube, cluster, workflow, NAME, expires_after=LOCK_SECONDS) as held:
-        request = replace(request, resumed=held.resumed)
-        return _conclude(_undo(kube, kube.cluster(cluster), request), namespace, [])
+    request = options.request()
+    kube = client.connect(options.namespace)
+    try:
+        with hold_lock(kube, options.cluster, options.workflow, NAME, expires_after=LOCK_SECONDS) as held:
+            request = replace(request, apply=True, resumed=held.resumed)
+            return _conclude(_undo(kube, kube.cluster(options.cluster), request), options.namespace, [])
+    except Refused:
+        # The exit handler is still needed for the work tables of a killed pod, or for a lock that was not released.
+        if not request.resumed and journal.find(kube, options.workflow) is None:
+            report_unchanged()
+        raise
 
 
 def _undo(kube: Kube, resource: Cluster, request: Request) -> Result:

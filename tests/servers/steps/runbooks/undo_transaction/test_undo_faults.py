@@ -12,8 +12,11 @@ import pytest
 
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.locks import cluster_lock
+from steps.cluster.policy import approved_plan
 from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL, ClusterRequest, new_cluster
 from steps.core.errors import Incomplete, Refused, Temporary
+from steps.core.outputs import UNCHANGED
 from steps.runbooks.undo_transaction import step
 from steps.runbooks.undo_transaction.run import undo
 from steps.runbooks.undo_transaction.server import Server
@@ -111,11 +114,12 @@ def run_pod(source, kube, monkeypatch, tmp_path):
         source.name, source.resource["metadata"]["creationTimestamp"], source.addresses, source.bucket
     )
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+    monkeypatch.setenv("TIPHYS_WORKFLOW", "run-1")
     monkeypatch.setattr(step, "_undo", lambda _kube, _resource, request: undo(cluster, request, tmp_path))
 
-    def run(gtids, should_stop=str):
+    def run(gtids, should_stop=str, on_conflict="refuse"):
         monkeypatch.setattr(step, "stop_on_sigterm", lambda: should_stop)
-        return step.undo_transaction.function("tiphys", "demo", "run-1", str(gtids), "refuse", 0, 100, None)
+        return step.undo_transaction.function("tiphys", "demo", "run-1", str(gtids), on_conflict, 0, 100, None)
 
     return run
 
@@ -147,13 +151,44 @@ def test_retried_pod_that_cannot_read_its_progress_ends_as_incomplete(source, ru
         run_pod(gtids)
 
 
-def test_retried_pod_is_refused_if_the_log_shows_no_progress(source, run_pod):
+def test_retried_pod_is_refused_if_the_log_shows_no_progress(source, run_pod, tmp_path):
     _, gtids = delete_families(source)
     with pytest.raises(Temporary):
         run_pod(gtids, lambda: "the pod is being deleted")
     source.commit("INSERT INTO app.p VALUES (1, 5)")
     with pytest.raises(Refused, match="nothing was changed"):
         run_pod(gtids)
+    assert not (tmp_path / UNCHANGED).exists()
+
+
+@pytest.fixture
+def approved(source, kube, run_pod, monkeypatch, tmp_path):
+    """The GTIDs of an approved undo, in which newer rows block one row of `a` and the only row of `b`."""
+    source.commit("USE app", "CREATE TABLE a (id INT PRIMARY KEY, v INT UNIQUE)", "CREATE TABLE b LIKE a")
+    source.commit("INSERT INTO app.a VALUES (1, 1), (2, 2)", "INSERT INTO app.b VALUES (1, 1)")
+    gtids = source.commit("DELETE FROM app.a", "DELETE FROM app.b")
+    source.commit("INSERT INTO app.a VALUES (9, 1)", "INSERT INTO app.b VALUES (9, 1)")
+    kube.patch("innodbclusters", "demo", {"metadata": {"labels": {ENVIRONMENT_LABEL: "production"}}})
+    outputs = step.undo_preflight.function("tiphys", "demo", "run-1", str(gtids), "skip", dry_run=False)
+    assert outputs.needs_approval and outputs.rows == 1 and "the number of rows may grow" in outputs.summary
+    monkeypatch.setenv(approved_plan.VARIABLE, (tmp_path / approved_plan.REQUESTED).read_text())
+    return gtids
+
+
+def test_approval_does_not_cover_another_table(source, kube, run_pod, approved, tmp_path):
+    source.commit("DELETE FROM app.b")
+    with pytest.raises(Refused, match=r"does not cover this: insert rows in app\.b\."):
+        run_pod(approved, on_conflict="skip")
+    assert sql(source.primary, "SELECT id FROM app.a UNION ALL SELECT id FROM app.b") == [(9,)]
+    assert (tmp_path / UNCHANGED).read_text() == "true"
+    assert not cluster_lock.read(kube.cluster("demo")) and not work_tables(source.primary)
+
+
+def test_approval_covers_more_rows(source, run_pod, approved, tmp_path):
+    source.commit("DELETE FROM app.a")
+    with pytest.raises(Incomplete, match="changed 2 rows and skipped 1 row"):
+        run_pod(approved, on_conflict="skip")
+    assert not (tmp_path / UNCHANGED).exists()
 
 
 def test_undo_can_be_reversed_in_parts_starting_with_the_newest(source):

@@ -6,8 +6,9 @@ import click
 import pytest
 
 from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.compat.undo_transaction import scope_options, undo_options
 from steps.runbooks.undo_transaction.result import Result, Verdict
-from steps.runbooks.undo_transaction.step import GTIDS, _conclude
+from steps.runbooks.undo_transaction.step import GTIDS, _conclude, undo_transaction
 
 GROUP = "3e11fa47-71ca-11e1-9e33-c80aa9429562"
 
@@ -42,3 +43,8 @@ def test_run_without_s3_leaves_no_artifacts_for_argo_to_upload(monkeypatch, tmp_
     monkeypatch.delenv("S3_BUCKET", raising=False)
     outputs = conclude(1)[1]
     assert not outputs.report and "S3 is not configured" in outputs.summary and not list(tmp_path.iterdir())
+
+
+def test_released_decorators_declare_the_options_of_the_step():
+    command = click.command("undo")(undo_options(scope_options(lambda **_: None)))
+    assert [each.name for each in command.params] == [each.name for each in undo_transaction.params]
