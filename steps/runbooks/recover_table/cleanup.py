@@ -21,10 +21,10 @@ from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.options import workflow as workflow_option
+from steps.cluster.options import RunOptions
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import ENDED_PHASES, LOCK, REPLACE_PHASES, ROLLED_BACK, Restore, read_restores
-from steps.core.declare import step, target_options
+from steps.core.declare import step
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.runbooks.recover_table import cleanup
@@ -38,11 +38,10 @@ It is short because `reap` has other work, and retries the cleanup in its next r
 
 
 @step("recover-remove")
-@target_options
-@workflow_option
-def recover_remove(namespace: str, cluster: str, workflow: str) -> None:
+def recover_remove(options: RunOptions) -> None:
     """Remove this run's scratch cluster, temporary dump and unfinished copies, and release its cluster lock."""
-    kube = client.connect(namespace)
+    cluster, workflow = options.cluster, options.workflow
+    kube = client.connect(options.namespace)
     if journal.find(kube, workflow) or kube.find_cluster(scratch_cluster.scratch_name(cluster, workflow)):
         clean_up(kube, cluster, workflow)
         cluster_lock.release(kube, cluster, workflow)

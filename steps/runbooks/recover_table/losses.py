@@ -12,10 +12,31 @@ from steps.backups.binlogs.impact.script import Script
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.binlogs.statements.statement import parse
 from steps.backups.encryption import Keyring
+from steps.backups.swap.catalog import read_catalog
 from steps.backups.swap.column_pairs import describe_columns
 from steps.clients.mysql.connection import Connection
 from steps.clients.mysql.tokens import Name
 from steps.core.report.text import join_names
+from steps.runbooks.recover_table.request import Request
+
+
+def approval_scope(connection: Connection, request: Request, replace: bool) -> list[str]:
+    """Name what an approval covers, including each column, trigger and constraint of a live table that is replaced.
+
+    The tables of a physical backup are unknown until it is restored, so its scope has only their patterns.
+    """
+    action = "swap in" if replace else "copy"
+    scope = [f"{action} {name} as of {request.point}" for name in request.patterns or request.tables]
+    if not replace or not request.tables:
+        return scope
+    catalog = read_catalog(connection, {table.schema for table in request.tables})
+    live = catalog.tables.intersection(request.tables)
+    for table in map(Name._make, live):
+        scope += [f"replace column {name} of {table}" for name in describe_columns(connection, table)]
+    scope += [
+        f"replace {each.kind} {each.name} of {Name(*each.table)}" for each in catalog.attached if each.table in live
+    ]
+    return scope
 
 
 def lost_columns(connection: Connection, script: Script, tables: Sequence[Name]) -> list[str]:

@@ -1,12 +1,17 @@
-"""The steps of recover-table: a read-only preflight that makes the plan, and the recovery that follows it."""
+"""The steps of recover-table: a read-only preflight that makes the plan, and the recovery that follows it.
+
+The recovery is not a `Change`, and takes the cluster lock itself: it needs the lock only for the final swap, and must
+not block repairs during the hours that the scratch server can take. Its exit handler also runs after a success.
+"""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from dataclasses import replace as replaced
+from typing import Any
 
 import click
 
@@ -38,20 +43,22 @@ from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.hold import hold_lock, lock_refusals
+from steps.cluster.options import RunOptions
 from steps.cluster.options import dry_run as dry_run_option
-from steps.cluster.options import workflow as workflow_option
+from steps.cluster.policy import approved_plan
 from steps.cluster.policy.declared import read_declarations, with_declared
 from steps.cluster.policy.production import is_production
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import read_restores
-from steps.core.declare import option, parameter, step, target_options
+from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError, Temporary
 from steps.core.log import log
+from steps.core.outputs import reporting_unchanged
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import poll
 from steps.core.termination import fail_on_sigterm
 from steps.runbooks.recover_table import report
-from steps.runbooks.recover_table.losses import lost_columns, lost_statements
+from steps.runbooks.recover_table.losses import approval_scope, lost_columns, lost_statements
 from steps.runbooks.recover_table.plan import (
     EMOJI_ADVICE,
     analyze_tables,
@@ -75,6 +82,58 @@ replace_option = option(
 )
 
 
+def _target_field(name: str) -> Any:
+    """Declare one of `recovery_options` as a field."""
+    declared: Any = recovery_options(click.Command(None))
+    [shared] = [each for each in declared.params if each.name == name]
+    return option_field(type=shared.type, default=None, help=shared.help)
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Target(RunOptions):
+    until: str | None = _target_field("until")
+    until_gtid: str | None = _target_field("until_gtid")
+    before_gtid: str | None = _target_field("before_gtid")
+    skip_gtid: str | None = _target_field("skip_gtid")
+
+    def target(self) -> RecoveryTarget:
+        if (target := parse_target(self.until, self.until_gtid, self.before_gtid, self.skip_gtid)) is None:
+            raise BadParameters(
+                "No recovery target is set. Set before-gtid to the GTID of the unwanted transaction, which you can "
+                "find with `tiphys binlogs list`. Alternatively, set until, until-gtid or skip-gtid."
+            )
+        return target
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Tables(RunOptions):
+    tables: str = option_field(
+        required=True,
+        type=PATTERNS,
+        help="Comma-separated tables to recover (schema.table), as named at the recovery target; * and ? are "
+        "wildcards. Put names that contain a dot or other punctuation in backticks.",
+    )
+
+
+@dataclass(frozen=True, kw_only=True)
+class RecoverPreflightOptions(_Target, _Tables):
+    """The order of the base classes puts `tables` before the target in the template's form."""
+
+    backup: str = option_field(
+        type=OBJECT_NAME,
+        default="latest",
+        help="Name of the backup to start from, or `latest` for the newest backup before the recovery target.",
+    )
+    replace: bool = option_field(replace_option)
+    dry_run: bool = option_field(dry_run_option)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RecoverTableOptions(_Target):
+    replace: bool = option_field(replace_option)
+    request: str = option_field(required=True, type=ENCODED, help="The `request` output of recover-preflight.")
+
+
 @dataclass(frozen=True)
 class RecoverPreflightOutputs:
     go: bool = parameter("Whether the recovery continues. False for a dry run.")
@@ -96,112 +155,80 @@ class RecoverTableOutputs:
     summary: str = parameter("Row counts, differences, and the SQL to compare, merge and drop.", is_global=True)
 
 
-@step("recover-preflight")
-@target_options
-@workflow_option
-@option(
-    "--tables",
-    required=True,
-    type=PATTERNS,
-    help="Comma-separated tables to recover (schema.table), as named at the recovery target; * and ? are "
-    "wildcards. Put names that contain a dot or other punctuation in backticks.",
-)
-@recovery_options
-@option(
-    "--backup",
-    type=OBJECT_NAME,
-    default="latest",
-    help="Name of the backup to start from, or `latest` for the newest backup before the recovery target.",
-)
-@replace_option
-@dry_run_option
-def recover_preflight(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    tables: str,
-    until: str | None,
-    until_gtid: str | None,
-    before_gtid: str | None,
-    skip_gtid: str | None,
-    backup: str,
-    replace: bool,
-    dry_run: bool,
-) -> RecoverPreflightOutputs:
+@step("recover-preflight", "preflight")
+def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutputs:
     """Check that the tables can be recovered, and show the plan. A dry run ends after this step."""
-    target = _parse_target(until, until_gtid, before_gtid, skip_gtid)
-    if not (patterns := split_patterns(tables)):
+    target = options.target()
+    if not (patterns := split_patterns(options.tables)):
         raise BadParameters("`tables` is empty. Specify the tables to recover, such as shop.orders.")
-    kube = client.connect(namespace)
+    kube = client.connect(options.namespace)
     # With `replace`, fail if the cluster's entry in the ConfigMap tiphys-clusters is unreadable.
     # An unreadable entry in tiphys-clusters might declare that this is a production cluster.
-    resource = with_declared(kube, kube.cluster(cluster), strict=replace)
-    if (replace or multi_primary.read(resource)) and (reasons := lock_refusals(resource, workflow)):
+    resource = with_declared(kube, kube.cluster(options.cluster), strict=options.replace)
+    if (options.replace or multi_primary.read(resource)) and (reasons := lock_refusals(resource, options.workflow)):
         raise Refused.because(reasons)
-    with find_primary(kube, cluster).session() as connection:
-        live = read_existing_objects(connection)
+    live = find_primary(kube, options.cluster)
+    go = not options.dry_run
     with closing(Bucket.from_environment(connections=16)) as bucket:
-        recovery = _find_plan(kube, bucket, cluster, backup, target)
-        if recovery.backup.physical:
-            request = defer_tables(recovery, patterns)
-            plan = report.describe_deferred_plan(request, len(recovery.gtids), replace)
-        else:
-            dump = read_plan(S3Source(bucket, backup_prefix(recovery.backup.name)))
-            request, script = analyze_tables(recovery, dump, patterns, *_in_use(kube, cluster, replace))
-            existing = [name for name in request.tables if replace and name in live.tables]
-            with find_primary(kube, cluster).session() as connection:
-                warnings = report.describe_patterns(patterns, existing) + lost_columns(connection, script, existing)
-            warnings += lost_statements(recovery, script, existing, folds_case(dump))
-            if columns := columns_with_label(script, request.tables, r"\?"):
-                warnings.append(f"check the values of {columns}: a backup stores an emoji in an ENUM or SET as ?")
-            load = narrowed(dump, request.applied_to(recovery).only)
-            plan = report.describe_plan(request, load, len(recovery.gtids), live.tables, replace, warnings)
-        if not dry_run:
-            _hold(bucket, recovery.backup.name, workflow)
-    log("plan-made", plan=plan, dry_run=dry_run)
-    production = is_production(resource.labels)
-    needs_approval = (production and replace) or read_declarations(kube).may_protect(resource)
-    return RecoverPreflightOutputs(not dry_run, needs_approval and not dry_run, request.encode(), plan)
+        recovery = _find_plan(kube, bucket, options.cluster, options.backup, target)
+        request, plan = _plan_request(bucket, live, recovery, patterns, options.replace)
+        if go:
+            _hold(bucket, recovery.backup.name, options.workflow)
+    replaces_production = options.replace and is_production(resource.labels)
+    needs_approval = go and (replaces_production or read_declarations(kube).may_protect(resource))
+    if needs_approval:
+        with live.session() as connection:
+            scope = approval_scope(connection, request, options.replace)
+        may_grow = "the number of later changes to the rows" if options.replace else ""
+        plan += f"\n  {approved_plan.request(scope, may_grow)}"
+    log("plan-made", plan=plan, dry_run=options.dry_run)
+    return RecoverPreflightOutputs(go, needs_approval, request.encode(), plan)
 
 
-@step(NAME)
-@target_options
-@workflow_option
-@recovery_options
-@replace_option
-@option("--request", required=True, type=ENCODED, help="The `request` output of recover-preflight.")
-def recover_table(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    until: str | None,
-    until_gtid: str | None,
-    before_gtid: str | None,
-    skip_gtid: str | None,
-    replace: bool,
-    request: str,
-) -> RecoverTableOutputs:
+def _plan_request(
+    bucket: Bucket, live: Target, recovery: RecoveryPlan, patterns: Sequence[str], replace: bool
+) -> tuple[Request, str]:
+    """Return the request for the next step, and its description."""
+    if recovery.backup.physical:
+        request = defer_tables(recovery, patterns)
+        return request, report.describe_deferred_plan(request, len(recovery.gtids), replace)
+    dump = read_plan(S3Source(bucket, backup_prefix(recovery.backup.name)))
+    attached, tables = _in_use(live) if replace else ((), ())
+    request, script = analyze_tables(recovery, dump, patterns, attached, tables)
+    existing = [name for name in request.tables if name in tables]
+    with live.session() as connection:
+        warnings = report.describe_patterns(patterns, existing) + lost_columns(connection, script, existing)
+    warnings += lost_statements(recovery, script, existing, folds_case(dump))
+    if columns := columns_with_label(script, request.tables, r"\?"):
+        warnings.append(f"check the values of {columns}: a backup stores an emoji in an ENUM or SET as ?")
+    load = narrowed(dump, request.applied_to(recovery).only)
+    return request, report.describe_plan(request, load, len(recovery.gtids), tables, replace, warnings)
+
+
+@step(NAME, "change")
+def recover_table(options: RecoverTableOptions) -> RecoverTableOutputs:
     """Recover the tables on a scratch server, and copy them into the live cluster. A retry resumes each stage.
 
     recover-remove deletes the scratch cluster afterwards.
     """
-    target = _parse_target(until, until_gtid, before_gtid, skip_gtid)
-    planned = Request.decode(request)
-    kube = client.connect(namespace)
+    cluster, workflow = options.cluster, options.workflow
+    target = options.target()
+    planned = Request.decode(options.request)
+    kube = client.connect(options.namespace)
     with (
         closing(Bucket.from_environment()) as bucket,
         fail_on_sigterm(),
         redacted_errors(),
         read_lease(bucket, planned.backup, workflow),
     ):
-        transfer = _recover_on_scratch(kube, bucket, cluster, workflow, planned, target, replace)
+        transfer = _recover_on_scratch(kube, bucket, options, planned, target)
 
         def swap(live: Target) -> RestoreOutputs:
             with ExitStack() as stack:
                 return transfer.swap(live, lambda: stack.enter_context(_locked(kube, cluster, workflow)))
 
-        restored = on_primary(kube, cluster, swap if replace else transfer.to_side_schemas, never_alone)
-        return conclude(find_primary(kube, cluster), transfer, restored, replace)
+        restored = on_primary(kube, cluster, swap if options.replace else transfer.to_side_schemas, never_alone)
+        return conclude(find_primary(kube, cluster), transfer, restored, options.replace)
 
 
 def conclude(live: Target, transfer: Transfer, restored: RestoreOutputs, replace: bool) -> RecoverTableOutputs:
@@ -225,17 +252,6 @@ def conclude(live: Target, transfer: Transfer, restored: RestoreOutputs, replace
             outputs,
         )
     return outputs
-
-
-def _parse_target(
-    until: str | None, until_gtid: str | None, before_gtid: str | None, skip: str | None
-) -> RecoveryTarget:
-    if (target := parse_target(until, until_gtid, before_gtid, skip)) is None:
-        raise BadParameters(
-            "No recovery target is set. Set before-gtid to the GTID of the unwanted transaction, which you can find "
-            "with `tiphys binlogs list`. Alternatively, set until, until-gtid or skip-gtid."
-        )
-    return target
 
 
 def _find_plan(kube: Kube, bucket: Bucket, cluster: str, backup: str, target: RecoveryTarget) -> RecoveryPlan:
@@ -265,28 +281,32 @@ def _hold(bucket: Bucket, backup: str, workflow: str) -> None:
         raise Temporary(f"{backup} was pruned while the recovery was planned. Run recover-table again.")
 
 
-def _in_use(kube: Kube, cluster: str, replace: bool) -> tuple[Collection[Attached], Collection[tuple[str, str]]]:
-    """Return the live cluster's triggers and constraints, whose names could conflict in a swap, and its tables.
+def _in_use(live: Target) -> tuple[Collection[Attached], Collection[tuple[str, str]]]:
+    """Return the live cluster's triggers and constraints, whose names could conflict in a swap, and its tables."""
+    with live.session() as connection:
+        existing = read_existing_objects(connection)
+        return read_catalog(connection, existing.schemas).attached, existing.tables
 
-    Both are empty if `replace` is false, because no table is then swapped in.
-    """
-    if not replace:
-        return (), ()
-    with find_primary(kube, cluster).session() as connection:
-        live = read_existing_objects(connection)
-        return read_catalog(connection, live.schemas).attached, live.tables
+
+def _check_request(kube: Kube, options: RecoverTableOptions, request: Request) -> None:
+    """Refuse a recovery that this run has already made, or that its approval does not cover."""
+    with (
+        reporting_unchanged(unless=lambda: journal.find(kube, options.workflow) is not None),
+        find_primary(kube, options.cluster).session() as connection,
+    ):
+        finished = {item.workflow for item in read_restores(connection) if item.phase == "done"}
+        if request.label(options.workflow) in finished:
+            raise Refused.because(["this run has already recovered its tables. Submit a new run to do it again"])
+        approved_plan.require_covered(approval_scope(connection, request, options.replace))
 
 
 def _recover_on_scratch(
-    kube: Kube, bucket: Bucket, cluster: str, workflow: str, request: Request, target: RecoveryTarget, replace: bool
+    kube: Kube, bucket: Bucket, options: RecoverTableOptions, request: Request, target: RecoveryTarget
 ) -> Transfer:
+    cluster, workflow = options.cluster, options.workflow
     dump = TemporaryDump(bucket, kube.namespace, workflow)
     if not (dumped := dump.is_complete()):
-        with find_primary(kube, cluster).session() as connection:
-            if any(
-                item.workflow == request.label(workflow) and item.phase == "done" for item in read_restores(connection)
-            ):
-                raise Refused.because(["this run has already recovered its tables. Submit a new run to do it again"])
+        _check_request(kube, options, request)
     _record(kube, cluster, workflow)
     plan = request.applied_to(_find_plan(kube, bucket, cluster, request.backup, target))
     source = S3Source(bucket, backup_prefix(request.backup))
@@ -309,7 +329,7 @@ def _recover_on_scratch(
             backup = read_baseline(connection)
         # A physical backup restores every table, so the changes to all tables are replayed.
         replayed = continuing(plan, backup)
-        in_use = _in_use(kube, cluster, replace and not dumped)
+        in_use = _in_use(find_primary(kube, cluster)) if options.replace and not dumped else ((), ())
         request = replaced(plan_tables(replayed, backup, request.patterns, *in_use), id=request.id)
         plan = request.applied_to(replayed)
     else:

@@ -27,11 +27,14 @@ from steps.backups.swap.old_rows import compare_old_tables
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.inventory import server_time
+from steps.cluster.policy import approved_plan
 from steps.cluster.resource import Cluster
 from steps.cluster.restores.state import read_restores
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError
+from steps.core.outputs import UNCHANGED
 from steps.runbooks.recover_table import step
 from steps.runbooks.recover_table.cleanup import settle
+from steps.runbooks.recover_table.losses import approval_scope
 from steps.runbooks.recover_table.plan import plan_tables
 from steps.runbooks.recover_table.request import Request
 from steps.runbooks.recover_table.step import conclude, redacted_errors
@@ -156,6 +159,53 @@ def test_preflight_holds_the_backup_unless_it_is_a_dry_run(shop, preflight):
         outputs = preflight("app.orders", mistake, False, dry_run)
         leases, _ = active_leases(shop.bucket, server_time(shop.bucket))
         assert leases.get(Request.decode(outputs.request).backup, []) == readers
+
+
+@pytest.fixture
+def approve(shop, preflight, monkeypatch, tmp_path):
+    """A function that approves the replacement of app.orders, and returns a function that starts the recovery."""
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+    monkeypatch.setenv("TIPHYS_WORKFLOW", "run")
+    monkeypatch.setattr(step, "is_production", lambda _: True)
+    monkeypatch.setattr(step, "_record", lambda *_: die())
+
+    def run(statement):
+        mistake = list(shop.commit("SET foreign_key_checks = 0", statement, "SET foreign_key_checks = 1"))[-1]
+        outputs = preflight("app.orders", mistake, dry_run=False)
+        assert outputs.needs_approval and "later changes to the rows may grow" in outputs.plan
+        monkeypatch.setenv(approved_plan.VARIABLE, (tmp_path / approved_plan.REQUESTED).read_text())
+        values = {"before_gtid": str(mistake), "replace": True, "request": outputs.request}
+        return lambda: step.recover_table.function("tiphys", shop.name, "run", **values)
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("mistake", "later", "named"),
+    [
+        ("DELETE FROM app.orders", "ALTER TABLE app.orders ADD paid INT", "column paid"),
+        ("DELETE FROM app.orders", "CREATE TRIGGER app.g AFTER DELETE ON app.orders FOR EACH ROW DO 1", "trigger g"),
+        ("DROP TABLE app.orders", "CREATE TABLE app.orders (id INT PRIMARY KEY)", "column id"),
+    ],
+)
+def test_approval_does_not_cover_a_new_loss(shop, approve, tmp_path, mistake, later, named):
+    recover = approve(mistake)
+    shop.commit(later)
+    with pytest.raises(Refused, match=f"does not cover this: replace {named} of app.orders"):
+        recover()
+    assert (tmp_path / UNCHANGED).read_text() == "true"
+
+
+def test_approval_covers_more_rows(shop, approve):
+    recover = approve("DELETE FROM app.orders")
+    shop.commit("INSERT INTO app.orders VALUES (3, 2, 'c')")
+    with pytest.raises(Killed):
+        recover()
+
+
+def test_approval_for_a_physical_backup_covers_the_patterns():
+    request = Request("id", "backup", "", "noon", tables=(), patterns=("app.o*",))
+    assert approval_scope(None, request, replace=True) == ["swap in app.o* as of noon"]
 
 
 def test_side_schema_has_the_rows_and_does_not_affect_live_tables(shop, copy):
