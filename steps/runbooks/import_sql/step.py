@@ -6,31 +6,61 @@ import os
 import shlex
 import time
 from collections import Counter
-from dataclasses import dataclass
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass, replace
 
 import click
 
 from steps.backups.encryption import Keyring
 from steps.backups.loading.primary import find_primary
-from steps.clients.mysql.connection import query
+from steps.backups.loading.state import is_swapped
+from steps.backups.loading.stored_request import parameters_of
+from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.name_pattern import NameList
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client, options
+from steps.cluster import options as shared
+from steps.cluster.policy import approved_plan
+from steps.cluster.policy.declared import read_declarations
 from steps.cluster.replication_wait import wait_until_applied
+from steps.cluster.restores.scope import read_existing_objects
+from steps.cluster.restores.state import ENDED_PHASES, read_restores
 from steps.cluster.topology import read_topology
-from steps.core.declare import option, parameter, step, target_options
+from steps.core.declare import option_field, parameter, step
 from steps.core.errors import Incomplete, StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.report.text import counted, join_names
 from steps.core.termination import fail_on_sigterm
-from steps.runbooks.import_sql.load import Request, Result, import_file
+from steps.orchestration.frame.change import Change, Plan
+from steps.runbooks.import_sql.load import Request, Result, _check_existing, import_file
+from steps.runbooks.import_sql.runbook import RUNBOOK
 from steps.runbooks.import_sql.stored_file import StoredFile
 
 KEY = Text("a key in the bucket", "A-Za-z0-9_./+=@:, ()-", 900, first="A-Za-z0-9_", example="imports/shop.sql.gz")
 SCHEMA = NameList("a schema name", "A-Za-z0-9_$-", 64, form="names")
 MAX_NOTES = 100
 """Maximum number of adaptations or skipped statements in the summary. The log has all of them."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ImportOptions(shared.RunOptions):
+    file: str = option_field(required=True, type=KEY, help="Key of the SQL file in the bucket, without s3-prefix.")
+    schema: str | None = option_field(
+        type=SCHEMA,
+        default=None,
+        help="Schema to import into. A file that changes any other schema is refused.",
+    )
+    replace: bool = option_field(
+        type=click.BOOL,
+        default=False,
+        help="Replace existing objects. The old tables are moved to schemas named SCHEMA__before_ID and kept there.",
+    )
+    invisible_key: bool = option_field(
+        type=click.BOOL, default=False, help="Add an invisible primary key to tables without one."
+    )
+    parallel: int = option_field(type=click.IntRange(1, 16), default=4, help="Number of connections that load rows.")
+    dry_run: bool = option_field(shared.dry_run)
 
 
 @dataclass(frozen=True)
@@ -41,70 +71,103 @@ class ImportOutputs:
     seconds: float = parameter("Seconds until every ONLINE member had applied all rows.", is_global=True)
 
 
-@step("import-sql")
-@target_options
-@options.workflow
-@option("--file", required=True, type=KEY, help="Key of the SQL file in the bucket, without s3-prefix.")
-@option(
-    "--schema",
-    type=SCHEMA,
-    default=None,
-    help="Schema to import into. A file that changes any other schema is refused.",
-)
-@option(
-    "--replace",
-    type=click.BOOL,
-    default=False,
-    help="Replace existing objects. The old tables are moved to schemas named SCHEMA__before_ID and kept there.",
-)
-@option("--invisible-key", type=click.BOOL, default=False, help="Add an invisible primary key to tables without one.")
-@option("--parallel", type=click.IntRange(1, 16), default=4, help="Number of connections that load rows.")
-@options.dry_run
-def import_sql(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    file: str,
-    schema: str | None,
-    replace: bool,
-    invisible_key: bool,
-    parallel: int,
-    dry_run: bool,
-) -> ImportOutputs:
-    """Check a SQL file, load it into staging schemas, and swap its tables in. Existing data is never overwritten."""
-    started = time.monotonic()
-    kube = client.connect(namespace)
-    bucket = Bucket.from_environment()
-    stored = StoredFile(bucket, file, Keyring.read(os.environ))
-    request = Request(schema or "", replace, invisible_key, parallel, dry_run, workflow)
-    try:
-        target = find_primary(kube, cluster)
-        with fail_on_sigterm():
-            result = import_file(stored, target, request)
-    except StepError as error:
-        if stored.is_upload and not isinstance(error, Temporary):
-            bucket.delete(file)
-        raise
-    lines = summary(result)
-    if dry_run:
-        values = {"cluster": cluster, "file": file, "schema": schema}
-        values |= {"replace": "true" if replace else "", "invisible-key": "true" if invisible_key else ""}
-        words = [word for name, value in values.items() if value for word in ("-p", f"{name}={value}")]
-        command = shlex.join(["tiphys", "submit", "import-sql", "-n", namespace, *words, "--wait"])
-        lines.append(f"Nothing was changed, and the file stays in the bucket. To import it, run: {command}")
-    else:
-        with target.session() as connection:
+class SqlImport(Change[ImportOptions, ImportOutputs]):
+    declaration = RUNBOOK
+
+    def __init__(self, options: ImportOptions) -> None:
+        super().__init__(options)
+        self.started = time.monotonic()
+        self.bucket = Bucket.from_environment()
+        self.stored = StoredFile(self.bucket, options.file, Keyring.read(os.environ))
+        self.request = Request(
+            schema=options.schema or "",
+            replace=options.replace,
+            invisible_key=options.invisible_key,
+            parallel=options.parallel,
+            workflow=options.workflow,
+        )
+        self.verdict = self.summary = self.aside = ""
+
+    def plan(self) -> Plan:
+        is_approved = os.environ.get(approved_plan.VARIABLE, "") not in ("", "false")
+        if not (self.dry_run or is_approved or read_declarations(self.kube).may_protect(self.resource)):
+            return Plan()  # `apply` makes the same checks, so do not read a large file once more.
+        with self._deleting_rejected_upload(), fail_on_sigterm():
+            target = find_primary(self.kube, self.cluster)
+            # Existing objects are checked below, because they may be those of an interrupted attempt.
+            result = import_file(self.stored, target, replace(self.request, dry_run=True, replace=True))
+            with target.session() as connection:
+                if self._is_swapped_in(connection, result):
+                    return Plan(actions=["finish an import of this file whose tables are already in place"], scope=())
+                existing = _check_existing(connection, result.found, self.request)
+        lines = summary(result)
+        if self.dry_run:
+            lines.append(f"The file stays in the bucket. To import it, run: {self._command()}")
+        scope = [f"import the file with SHA-256 {self.stored.sha256}", *(f"replace {name}" for name in existing)]
+        may_grow = "the number of rows in the replaced tables" if existing else ""
+        return Plan(text="\n  ".join(lines), scope=scope, may_grow=may_grow)
+
+    def observe(self) -> AbstractContextManager[object]:
+        return fail_on_sigterm()
+
+    def apply(self) -> None:
+        with self._deleting_rejected_upload():
+            self.target = find_primary(self.kube, self.cluster)
+            self.result = import_file(self.stored, self.target, self.request)
+        self.summary = "\n  ".join(summary(self.result))
+        self.aside = ",".join(self.result.aside)
+
+    def verify(self) -> None:
+        with self.target.session() as connection:
             gtids = str(query(connection, "SELECT @@global.gtid_executed")[0][0])
-        wait_until_applied(read_topology(kube, cluster, credentials=target.credentials), target.credentials, gtids)
-        if stored.is_upload:
-            bucket.delete(file)
-    verdict = "planned" if dry_run else "incomplete" if result.missing else "complete"
-    seconds = round(time.monotonic() - started, 3)
-    outputs = ImportOutputs(verdict, "\n  ".join(lines), ",".join(result.aside), seconds)
-    if result.missing:
-        missing = "; ".join(result.missing[:20])
-        raise Incomplete(f"All rows are imported, but MySQL rejected these objects: {missing}. Create them.", outputs)
-    return outputs
+        credentials = self.target.credentials
+        wait_until_applied(read_topology(self.kube, self.cluster, credentials=credentials), credentials, gtids)
+
+    def conclude(self) -> None:
+        if self.stored.is_upload:
+            self.bucket.delete(self.stored.key)
+        if missing := "; ".join(self.result.missing[:20]):
+            self.verdict = "incomplete"
+            raise Incomplete(f"All rows are imported, but MySQL rejected these objects: {missing}. Create them.")
+        self.verdict = "complete"
+
+    def outputs(self, summary: str) -> ImportOutputs:
+        verdict = "planned" if summary else self.verdict
+        return ImportOutputs(verdict, summary or self.summary, self.aside, round(time.monotonic() - self.started, 3))
+
+    def _is_swapped_in(self, connection: Connection, result: Result) -> bool:
+        """Return whether this run or an interrupted one has already swapped in the file's tables."""
+        for state in read_restores(connection):
+            if state.fingerprint != self.stored.sha256 or state.scope.schemas != set(result.found.schemas):
+                continue
+            if state.phase == "done" and state.workflow == self.workflow and self.stored.key in state.backup:
+                return True
+            if state.phase not in ENDED_PHASES and is_swapped(state, read_existing_objects(connection)):
+                return True
+        return False
+
+    def _command(self) -> str:
+        """Return the command that makes the import of a dry run."""
+        options = self.options
+        values = parameters_of(cluster=self.cluster, file=options.file, schema=options.schema)
+        values |= parameters_of(replace=options.replace, invisible_key=options.invisible_key)
+        words = [word for name, value in values.items() for word in ("-p", f"{name}={value}")]
+        return shlex.join(["tiphys", "submit", RUNBOOK.name, "-n", options.namespace, *words, "--wait"])
+
+    @contextmanager
+    def _deleting_rejected_upload(self) -> Iterator[None]:
+        try:
+            yield
+        except StepError as error:
+            if self.stored.is_upload and not isinstance(error, Temporary):
+                self.bucket.delete(self.stored.key)
+            raise
+
+
+@step(RUNBOOK.name, "change")
+def import_sql(options: ImportOptions) -> ImportOutputs:
+    """Check a SQL file, load it into staging schemas, and swap its tables in. Existing data is never overwritten."""
+    return SqlImport(options).run()
 
 
 def summary(result: Result) -> list[str]:
