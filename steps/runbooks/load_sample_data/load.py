@@ -123,8 +123,8 @@ def choose_action(found: SchemaContent, schema: str, wanted: DataSet, replace: b
     return "make"
 
 
-def move_aside(connection: Connection, schema: str, found: SchemaContent, replace: bool) -> str:
-    """Move the tables that hold a user's data to a new schema, in one statement. Return its name, or "" if none do.
+def tables_to_keep(connection: Connection, schema: str, found: SchemaContent, replace: bool) -> frozenset[str]:
+    """Return the tables that hold a user's data, and must be moved aside before the schema is recreated.
 
     The sample tables are moved too if they have more rows than were loaded, or if a foreign key links them to a user's
     table.
@@ -132,7 +132,6 @@ def move_aside(connection: Connection, schema: str, found: SchemaContent, replac
     Raises:
         Refused: Rows were added to the sample tables, and `replace` is false.
     """
-    tables = found.other_tables
     links = query(
         connection,
         "SELECT table_name, referenced_table_name FROM information_schema.referential_constraints"
@@ -148,9 +147,14 @@ def move_aside(connection: Connection, schema: str, found: SchemaContent, replac
             f"The sample tables in {schema} have rows that load-sample-data did not create. Nothing was changed. "
             f"Choose a different schema, or set replace=true to move the tables to a schema named {schema}__before_ID."
         )
-    if added or any((child in tables) != (parent in tables) for child, parent in links):
-        tables = found.tables
-    if not tables:
+    others = found.other_tables
+    linked = any((child in others) != (parent in others) for child, parent in links)
+    return found.tables if added or linked else others
+
+
+def move_aside(connection: Connection, schema: str, found: SchemaContent, replace: bool) -> str:
+    """Move `tables_to_keep` to a new schema, in one statement. Return its name, or "" if there are none."""
+    if not (tables := tables_to_keep(connection, schema, found, replace)):
         return ""
     aside = displaced_schema_name(schema, uuid.uuid4().hex)
     pairs = (f"{quoted(schema)}.{quoted(table)} TO {quoted(aside)}.{quoted(table)}" for table in sorted(tables))
@@ -207,7 +211,10 @@ def load(
 
     with ThreadPoolExecutor(max_workers=parallel) as pool:
         workers = [pool.submit(work) for _ in range(min(parallel, len(todo)))]
-        wait(workers, return_when=FIRST_EXCEPTION)
+        try:
+            wait(workers, return_when=FIRST_EXCEPTION)
+        finally:
+            failed.append(True)  # After a signal, the pool would otherwise wait for all remaining blocks.
         for worker in workers:
             worker.result()
 

@@ -3,21 +3,22 @@
 from __future__ import annotations
 
 import time
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 
 import click
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
-from steps.cluster import client
 from steps.cluster.cluster_set import require_writable
-from steps.cluster.credentials import root_credentials
 from steps.cluster.operator import names
 from steps.cluster.replication_wait import wait_until_applied
 from steps.cluster.topology import Topology, read_topology
-from steps.core.declare import option, parameter, step, target_options
+from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log, progress
 from steps.core.parameters import Text
+from steps.core.termination import fail_on_sigterm
+from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.load_sample_data.data import MIN_ROWS, plan_blocks
 from steps.runbooks.load_sample_data.load import (
     DataSet,
@@ -27,10 +28,35 @@ from steps.runbooks.load_sample_data.load import (
     inspect_schema,
     load,
     move_aside,
+    tables_to_keep,
 )
+from steps.runbooks.load_sample_data.runbook import RUNBOOK
 
 SCHEMA_NAME = Text("a schema's name", "A-Za-z0-9_", 64, first="A-Za-z", form="names")
 SYSTEM_SCHEMAS = (*names.SYSTEM_SCHEMAS, "tiphys")
+
+
+@dataclass(frozen=True, kw_only=True)
+class SampleDataOptions(TargetOptions):
+    rows: int = option_field(
+        type=click.IntRange(MIN_ROWS, 200_000_000),
+        default=100_000,
+        help="Number of rows, in all six tables together. 3.7 million rows are about 160 MB.",
+    )
+    schema: str = option_field(type=SCHEMA_NAME, default="employees", help="Schema to create and fill.")
+    seed: int = option_field(
+        type=click.IntRange(0, 2**31 - 1),
+        default=1,
+        help="Seed of the random data. The same seed and number of rows give the same data.",
+    )
+    parallel: int = option_field(type=click.IntRange(1, 16), default=3, help="Number of connections that write rows.")
+    replace: bool = option_field(
+        type=click.BOOL,
+        default=False,
+        help="Recreate the schema. Tables that load-sample-data did not create are moved to a schema named "
+        "SCHEMA__before_ID; without this option, the run is refused if there are any. A sample schema with a different "
+        "seed or number of rows is always recreated.",
+    )
 
 
 @dataclass(frozen=True)
@@ -44,49 +70,67 @@ class LoadSampleDataOutputs:
         is_global=True,
     )
     aside: str = parameter("Schema that holds the tables that were moved aside, if any.", is_global=True, default="")
+    summary: str = parameter("The plan, while the run waits for approval.", is_global=True, default="")
 
 
-@step("load-sample-data")
-@target_options
-@option(
-    "--rows",
-    type=click.IntRange(MIN_ROWS, 200_000_000),
-    default=100_000,
-    help="Number of rows, in all six tables together. 3.7 million rows are about 160 MB.",
-)
-@option("--schema", type=SCHEMA_NAME, default="employees", help="Schema to create and fill.")
-@option(
-    "--seed",
-    type=click.IntRange(0, 2**31 - 1),
-    default=1,
-    help="Seed of the random data. The same seed and number of rows give the same data.",
-)
-@option("--parallel", type=click.IntRange(1, 16), default=3, help="Number of connections that write rows.")
-@option(
-    "--replace",
-    type=click.BOOL,
-    default=False,
-    help="Recreate the schema. Tables that load-sample-data did not create are moved to a schema named "
-    "SCHEMA__before_ID; without this option, the run is refused if there are any. A sample schema with a different "
-    "seed or number of rows is always recreated.",
-)
-def load_sample_data(
-    namespace: str, cluster: str, rows: int, schema: str, seed: int, parallel: int, replace: bool
-) -> LoadSampleDataOutputs:
+class SampleLoad(Change[SampleDataOptions, LoadSampleDataOutputs]):
+    declaration = RUNBOOK
+    loaded: LoadSampleDataOutputs | None = None
+
+    def plan(self) -> Plan:
+        schema, replace = self.options.schema, self.options.replace
+        self.wanted = DataSet(self.options.rows, self.options.seed)
+        self.topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
+        if (primary := self.topology.primary) is None:
+            raise Temporary(f"{self.cluster} has no primary to write to: {self.topology.summary()}. Run check-cluster.")
+        require_writable(self.topology, self.credentials)
+        with session(
+            primary.address, SERVER_PORT, self.credentials, what="the primary", read_timeout=300
+        ) as connection:
+            found = inspect_schema(connection, schema)
+            action = choose_action(found, schema, self.wanted, replace)
+            kept = tables_to_keep(connection, schema, found, replace) if action == "make" else frozenset()
+        actions = [f"move {schema}.{table} to {schema}__before_ID" for table in sorted(kept)]
+        # The requested data set is not listed as a loss, because a retry finds the part that it has loaded itself.
+        if found.asked not in (None, self.wanted) and found.tables - kept:
+            actions.append(f"drop the other sample data in {schema}")
+        if action != "nothing":
+            actions.append(f"load the sample data into {schema}")
+        return Plan(actions=actions, may_grow="the number of rows in the moved tables" if kept else "")
+
+    def observe(self) -> AbstractContextManager[object]:
+        return fail_on_sigterm()
+
+    def apply(self) -> None:
+        options = self.options
+        self.loaded = fill(
+            self.topology,
+            self.credentials,
+            options.schema,
+            self.wanted,
+            parallel=options.parallel,
+            replace=options.replace,
+        )
+
+    def verify(self) -> None:
+        """Do nothing, because `fill` counts the rows and waits until every member has applied them."""
+
+    def outputs(self, summary: str) -> LoadSampleDataOutputs:
+        return self.loaded or LoadSampleDataOutputs(
+            rows=0, rows_per_second=0, seconds=0, seconds_applied=0, change="", summary=summary
+        )
+
+
+@step(RUNBOOK.name, "change")
+def load_sample_data(options: SampleDataOptions) -> LoadSampleDataOutputs:
     """Fill a cluster with sample departments, employees, titles and salaries.
 
     Rows are written directly to the primary over several connections. The same seed and number of rows always produce
     the same data, regardless of the number of connections. An interrupted load resumes where it stopped.
     """
-    if schema.lower() in SYSTEM_SCHEMAS:
-        raise click.BadParameter(f"{schema} is a system schema", param_hint="--schema")
-    kube = client.connect(namespace)
-    credentials = root_credentials(kube, kube.cluster(cluster))
-    topology = read_topology(kube, cluster, credentials=credentials)
-    if topology.primary is None:
-        raise Temporary(f"{cluster} has no primary to write to: {topology.summary()}. Run check-cluster.")
-    require_writable(topology, credentials)
-    return fill(topology, credentials, schema, DataSet(rows, seed), parallel=parallel, replace=replace)
+    if options.schema.lower() in SYSTEM_SCHEMAS:
+        raise click.BadParameter(f"{options.schema} is a system schema", param_hint="--schema")
+    return SampleLoad(options).run()
 
 
 def fill(
