@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, fields, replace
+from typing import Any
 
 import click
 
-from steps.backups.loading.stored_request import mark_new_cluster
+from steps.backups.loading import stored_request
 from steps.clients.kube.errors import Conflict
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials
-from steps.cluster import client, tls
+from steps.cluster import tls
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.cluster_set import cluster_set_of
-from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.accounts import revoke_foreign_access
 from steps.cluster.operator.old_volumes import OldVolumes, claim_of, describe_old_data, leftover_claims, unused_claims
 from steps.cluster.operator.rejection import rejection_error
 from steps.cluster.policy.declared import with_declared
+from steps.cluster.resource import Cluster
 from steps.cluster.spec import gitops
 from steps.cluster.spec.innodbcluster import (
     CREATED_BY_ANNOTATION,
@@ -26,6 +28,7 @@ from steps.cluster.spec.innodbcluster import (
     SETTINGS,
     VERSION,
     ClusterRequest,
+    Difference,
     compare,
     drills_of,
     even_count_warning,
@@ -37,10 +40,68 @@ from steps.cluster.spec.innodbcluster import (
 from steps.cluster.spec.quota import fit_quota
 from steps.cluster.waiting import ClusterRejected, ClusterSnapshot, is_rejected, wait_until
 from steps.cluster.write_check import prove_write
-from steps.core.declare import option, parameter, step, target_options
+from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import Refused, Temporary
 from steps.core.log import log
 from steps.core.polling import now, poll_until
+from steps.core.termination import fail_on_sigterm
+from steps.orchestration.frame.change import Change, Plan
+from steps.runbooks.deploy_cluster.runbook import RUNBOOK
+
+
+@dataclass(frozen=True, kw_only=True)
+class DeployOptions(TargetOptions):
+    servers: int = option_field(
+        type=click.IntRange(1, 9), default=3, help="Number of MySQL servers. An odd number is recommended."
+    )
+    routers: int = option_field(
+        type=click.IntRange(0, 9), default=2, help="Number of MySQL Routers, which clients connect to."
+    )
+    version: str | None = option_field(
+        type=VERSION,
+        default=None,
+        help="MySQL version. If empty, the operator uses the newest version that it supports.",
+    )
+    mycnf: str | None = option_field(
+        type=SETTINGS,
+        default=None,
+        help="Server settings of a new cluster, as name=value pairs separated by semicolons. If empty, the "
+        "defaults apply.",
+    )
+    storage: str = option_field(type=QUANTITY, default="5Gi", help="Volume size of each server in a new cluster.")
+    environment: str = option_field(
+        type=click.Choice(["test", "production", KEEP]),
+        default=KEEP,
+        help="Purpose of the cluster. In production, drills need an approval. With keep, an existing cluster is not "
+        "changed, and a new one is set to test.",
+    )
+    drills: str = option_field(
+        type=click.Choice(["allowed", "forbidden", KEEP]),
+        default=KEEP,
+        help="Whether drills may inject faults into this cluster. With keep, an existing cluster is not changed, and a "
+        "new one allows drills.",
+    )
+    backups: str = option_field(
+        type=click.Choice(["on", "off", KEEP]),
+        default=KEEP,
+        help="Whether backups of this cluster are created, verified and pruned on schedule. With keep, an existing "
+        "cluster keeps its setting, and a new cluster has no scheduled backups.",
+    )
+    binlogs: str = option_field(
+        type=click.Choice(["on", "off", KEEP]),
+        default=KEEP,
+        help="Whether every transaction is archived for point-in-time recovery. With keep, an existing cluster keeps "
+        "its setting, and a new cluster does not archive.",
+    )
+    timeout_seconds: int = option_field(
+        type=click.IntRange(10, 7200),
+        default=600,
+        help="Seconds to wait until all members are ONLINE and all Routers are ready.",
+    )
+
+    def request(self) -> ClusterRequest:
+        values = {each.name: getattr(self, each.name) for each in fields(ClusterRequest)}
+        return ClusterRequest(**{name: value for name, value in values.items() if value is not None})
 
 
 @dataclass(frozen=True)
@@ -61,145 +122,101 @@ class DeployClusterOutputs:
     git_change: str = parameter(gitops.OUTPUT_HELP, is_global=True, default="")
 
 
-@step("deploy-cluster")
-@target_options
-@option(
-    "--servers", type=click.IntRange(1, 9), default=3, help="Number of MySQL servers. An odd number is recommended."
-)
-@option("--routers", type=click.IntRange(0, 9), default=2, help="Number of MySQL Routers, which clients connect to.")
-@option(
-    "--version",
-    type=VERSION,
-    default=None,
-    help="MySQL version. If empty, the operator uses the newest version that it supports.",
-)
-@option(
-    "--mycnf",
-    type=SETTINGS,
-    default=None,
-    help="Server settings of a new cluster, as name=value pairs separated by semicolons. If empty, the defaults apply.",
-)
-@option("--storage", type=QUANTITY, default="5Gi", help="Volume size of each server in a new cluster.")
-@option(
-    "--environment",
-    type=click.Choice(["test", "production", KEEP]),
-    default=KEEP,
-    help="Purpose of the cluster. In production, drills need an approval. With keep, an existing cluster is not "
-    "changed, and a new one is set to test.",
-)
-@option(
-    "--drills",
-    type=click.Choice(["allowed", "forbidden", KEEP]),
-    default=KEEP,
-    help="Whether drills may inject faults into this cluster. With keep, an existing cluster is not changed, and a "
-    "new one allows drills.",
-)
-@option(
-    "--backups",
-    type=click.Choice(["on", "off", KEEP]),
-    default=KEEP,
-    help="Whether backups of this cluster are created, verified and pruned on schedule. With keep, an existing "
-    "cluster keeps its setting, and a new cluster has no scheduled backups.",
-)
-@option(
-    "--binlogs",
-    type=click.Choice(["on", "off", KEEP]),
-    default=KEEP,
-    help="Whether every transaction is archived for point-in-time recovery. With keep, an existing cluster keeps "
-    "its setting, and a new cluster does not archive.",
-)
-@option(
-    "--timeout-seconds",
-    type=click.IntRange(10, 7200),
-    default=600,
-    help="Seconds to wait until all members are ONLINE and all Routers are ready.",
-)
-def deploy_cluster(
-    namespace: str,
-    cluster: str,
-    servers: int,
-    routers: int,
-    version: str | None,
-    mycnf: str | None,
-    storage: str,
-    environment: str,
-    drills: str,
-    backups: str,
-    timeout_seconds: int,
-    binlogs: str = KEEP,
-) -> DeployClusterOutputs:
+class Deployment(Change[DeployOptions, DeployClusterOutputs]):
+    declaration = RUNBOOK
+    result = DeployClusterOutputs(
+        change="", primary="", members_online=0, drills="", router_address="", seconds=0, summary=""
+    )
+
+    def plan(self) -> Plan:
+        kube, cluster, servers = self.kube, self.cluster, self.options.servers
+        self.started = now()
+        self.request = self.options.request()
+        self.existing = kube.find_cluster(cluster)
+        self.leftover = leftover_claims(kube, cluster, servers)
+        unused = unused_claims(kube, cluster, servers)
+        warnings = [even_count_warning(servers)]
+        if self.leftover:
+            warnings.append(describe_old_data(cluster, self.leftover))
+        if unused:
+            warnings.append(
+                f"PVC {', '.join(unused)} may contain newer data of the earlier cluster, which will be ignored. To use "
+                "that data, deploy as many servers as the earlier cluster had."
+            )
+        if self.existing:
+            self.patch = _allowed_difference(kube, self.existing, self.request).patch
+            actions = _describe_patch(self.patch)
+        else:
+            _valid_new_cluster(kube, cluster, self.request)
+            actions = [f"create {cluster} with servers={servers} and routers={self.options.routers}"]
+            actions += [f"reuse the data of PVC {claim}" for claim in self.leftover]
+            actions += [f"ignore the data of PVC {claim}" for claim in unused]
+        # In a restore, the approved plan is that of the restore, which includes its new cluster.
+        scope = () if stored_request.VARIABLE in os.environ else actions
+        actions = [*actions, "wait until the cluster is ready, and test a write"]
+        return Plan(actions=actions, scope=scope, warnings=list(filter(None, warnings)))
+
+    def observe(self) -> AbstractContextManager[object]:
+        return fail_on_sigterm()
+
+    def apply(self) -> None:
+        kube, cluster = self.kube, self.cluster
+        servers, routers = self.options.servers, self.options.routers
+        change = create_or_update(kube, cluster, self.request)
+        git_change = gitops.announce(self.existing, self.patch.get("spec", {})) if self.existing else ""
+        self.result = replace(self.result, change=change, git_change=git_change)
+        # `resource` is first read here, because a new cluster did not exist before.
+        self.old = OldVolumes.of(kube, self.resource, self.credentials, servers)
+
+        def unmet(snapshot: ClusterSnapshot) -> str:
+            missing = snapshot.missing(servers, routers)
+            return "; ".join(filter(None, [self.old.adopt(snapshot), missing])) if missing else ""
+
+        goal = f"{cluster}: {servers} members ONLINE, {routers} Routers ready"
+        self.deadline = self.started + self.options.timeout_seconds
+        try:
+            self.ready = wait_until(kube, cluster, self.credentials, unmet, what=goal, deadline=self.deadline)
+        except ClusterRejected as error:
+            raise rejection_error(kube, self.resource) from error
+
+    def verify(self) -> None:
+        host, port = write_address(self.kube, self.cluster, self.ready)
+        self.address = f"{host}:{port}"
+        members = {member.pod: member.address for member in self.ready.topology.members}
+        if not cluster_set_of(self.ready.topology, self.credentials).is_replica:
+            seconds = _verify_write(host, port, members, self.credentials, deadline=self.deadline)
+            log("write-verified", address=self.address, members=len(members), seconds=round(seconds, 3))
+
+    def conclude(self) -> None:
+        primary = self.ready.topology.primary
+        if self.old.pods and primary:
+            revoke_foreign_access(self.kube, self.cluster, primary.address, self.credentials)
+        summary = f"{self.cluster}: {self.result.change}"
+        if used := self.leftover or [claim_of(pod) for pod in self.old.adopted]:
+            summary += f"; {describe_old_data(self.cluster, used)}"
+        self.result = replace(
+            self.result,
+            primary=primary.pod if primary else "",
+            members_online=self.ready.topology.online,
+            drills=drills_of(with_declared(self.kube, self.resource)),
+            router_address=self.address if self.options.routers else "",
+            seconds=round(now() - self.started, 3),
+            summary=summary,
+        )
+
+    def outputs(self, summary: str) -> DeployClusterOutputs:
+        return replace(self.result, summary=summary or self.result.summary)
+
+
+@step(RUNBOOK.name, "change")
+def deploy_cluster(options: DeployOptions) -> DeployClusterOutputs:
     """Create an InnoDBCluster, or update an existing one to match the options.
 
     The step waits until performance_schema shows every member as ONLINE and every Router is ready. It then writes a row
     through the Router and reads it back on every member. Running it again changes nothing. It never removes servers or
     Routers; use scale-cluster for that.
     """
-    started = now()
-    kube = client.connect(namespace)
-    request = ClusterRequest(
-        servers=servers,
-        routers=routers,
-        version=version or "",
-        mycnf=mycnf or "",
-        storage=storage,
-        environment=environment,
-        drills=drills,
-        backups=backups,
-        binlogs=binlogs,
-    )
-    if warning := even_count_warning(servers):
-        log("warning-given", message=warning)
-    leftover = leftover_claims(kube, cluster, servers)
-    if leftover:
-        log("warning-given", message=describe_old_data(cluster, leftover))
-    if unused := unused_claims(kube, cluster, servers):
-        hint = (
-            "may contain newer data of the earlier cluster, which will be ignored. To use that data, deploy as "
-            "many servers as the earlier cluster had."
-        )
-        log("warning-given", message=f"PVC {', '.join(unused)} {hint}")
-    existing = kube.find_cluster(cluster)
-    change = create_or_update(kube, cluster, request)
-    git_change = gitops.announce(existing, compare(existing, request).patch.get("spec", {})) if existing else ""
-    resource = kube.cluster(cluster)
-    credentials = root_credentials(kube, resource)
-    old = OldVolumes.of(kube, resource, credentials, servers)
-
-    def unmet(snapshot: ClusterSnapshot) -> str:
-        missing = snapshot.missing(servers, routers)
-        return "; ".join(filter(None, [old.adopt(snapshot), missing])) if missing else ""
-
-    goal = f"{cluster}: {servers} members ONLINE, {routers} Routers ready"
-    try:
-        snapshot = wait_until(
-            kube,
-            cluster,
-            credentials,
-            unmet,
-            what=goal,
-            deadline=started + timeout_seconds,
-        )
-    except ClusterRejected as error:
-        raise rejection_error(kube, resource) from error
-    host, port = write_address(kube, cluster, snapshot)
-    members = {member.pod: member.address for member in snapshot.topology.members}
-    if not cluster_set_of(snapshot.topology, credentials).is_replica:
-        write_seconds = _verify_write(host, port, members, credentials, deadline=started + timeout_seconds)
-        log("write-verified", address=f"{host}:{port}", members=len(members), seconds=round(write_seconds, 3))
-    primary = snapshot.topology.primary
-    if old.pods and primary:
-        revoke_foreign_access(kube, cluster, primary.address, credentials)
-    used = leftover or [claim_of(pod) for pod in old.adopted]
-    return DeployClusterOutputs(
-        change=change,
-        primary=primary.pod if primary else "",
-        members_online=snapshot.topology.online,
-        drills=drills_of(with_declared(kube, resource)),
-        router_address=f"{host}:{port}" if routers else "",
-        seconds=round(now() - started, 3),
-        summary="; ".join([f"{cluster}: {change}", *([describe_old_data(cluster, used)] if used else [])]),
-        git_change=git_change,
-    )
+    return Deployment(options).run()
 
 
 def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
@@ -214,11 +231,7 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
     existing = kube.find_cluster(cluster)
     if existing is None:
         # Validate before creating anything, so that a refused request does not leave a Secret behind.
-        resource = new_cluster(cluster, request)
-        mark_new_cluster(resource)
-        # Refuse the request if Tiphys would be unable to verify the new cluster's TLS certificate.
-        tls.trust_for(kube, resource)
-        fit_quota(kube, resource)
+        resource = _valid_new_cluster(kube, cluster, request)
         if kube.find("secrets", secret_name(cluster)) is None:
             kube.create("secrets", root_secret(cluster, new_password()))
             log("secret-created", secret=secret_name(cluster))
@@ -228,15 +241,7 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
             return create_or_update(kube, cluster, request)  # Another client has just created the cluster.
         log("cluster-created", cluster=cluster, servers=request.servers, routers=request.routers)
         return "created"
-    if existing.is_being_deleted:
-        raise Temporary(
-            f"InnoDBCluster {cluster} is being deleted. Wait for the deletion to finish, then deploy it again."
-        )
-    if is_rejected(existing) and not kube.servers(cluster):
-        raise rejection_error(kube, existing)
-    difference = compare(existing, request)
-    if difference.refusals:
-        raise Refused(". ".join(difference.refusals) + ". Nothing was changed.")
+    difference = _allowed_difference(kube, existing, request)
     for note in difference.notes:
         log("difference-ignored", cluster=cluster, what=note)
     creator = (existing.annotations).get(CREATED_BY_ANNOTATION)
@@ -247,6 +252,39 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
     kube.patch_cluster(cluster, difference.patch, resource_version=existing.resource_version)
     log("cluster-changed", cluster=cluster, patch=difference.patch)
     return "created" if is_new else "changed"
+
+
+def _valid_new_cluster(kube: Kube, cluster: str, request: ClusterRequest) -> Cluster:
+    resource = new_cluster(cluster, request)
+    stored_request.mark_new_cluster(resource)
+    # Refuse the request if Tiphys would be unable to verify the new cluster's TLS certificate.
+    tls.trust_for(kube, resource)
+    fit_quota(kube, resource)
+    return resource
+
+
+def _allowed_difference(kube: Kube, existing: Cluster, request: ClusterRequest) -> Difference:
+    if existing.is_being_deleted:
+        raise Temporary(
+            f"InnoDBCluster {existing.name} is being deleted. Wait for the deletion to finish, then deploy it again."
+        )
+    if is_rejected(existing) and not kube.servers(existing.name):
+        raise rejection_error(kube, existing)
+    difference = compare(existing, request)
+    if difference.refusals:
+        raise Refused(". ".join(difference.refusals) + ". Nothing was changed.")
+    return difference
+
+
+def _describe_patch(patch: dict[str, Any]) -> list[str]:
+    labels = patch.get("metadata", {}).get("labels", {})
+    actions = [f"set the label {key}={value}" for key, value in labels.items()]
+    spec = patch.get("spec", {})
+    if "instances" in spec:
+        actions.append(f"increase the number of servers to {spec['instances']}")
+    if "router" in spec:
+        actions.append(f"increase the number of Routers to {spec['router']['instances']}")
+    return actions
 
 
 def write_address(kube: Kube, cluster: str, snapshot: ClusterSnapshot) -> tuple[str, int]:
