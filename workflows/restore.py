@@ -35,6 +35,10 @@ With `until`, `until-gtid`, `before-gtid` or `skip-gtid`, it replays the cluster
 It can also read dumps from MySQL Shell and from Oracle's operator (MySQLBackup) in a folder under `backups/`.
 """
 
+FIRST = (
+    *("cluster", "backup", "from-cluster", "create", "schemas", "tables", "replace"),
+    *("invisible-key", "accept-missing", "parallel"),
+)
 LAST = ("abandon", "dry-run")
 CREATE = "{{workflow.parameters.create}} == true"
 EXISTING = "{{workflow.parameters.create}} != true"
@@ -50,7 +54,7 @@ def build() -> WorkflowTemplate:
     """
     parameters = {each.name: each for each in workflow_parameters([restore, find_backup, deploy_cluster])}
     form = grouped(
-        [each for name, each in parameters.items() if name not in ("grow-to", "chosen", *LAST)],
+        [parameters[name] for name in dict.fromkeys([*FIRST, *parameters]) if name not in ("grow-to", "chosen", *LAST)],
         {
             "Point in time": ["until", "until-gtid", "before-gtid", "skip-gtid"],
             "New cluster": [

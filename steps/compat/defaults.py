@@ -27,7 +27,6 @@ class _AddedParameters:
 
 
 backup = _AddedParameters("namespace cluster include exclude parallel method server rate_limit memory", lock_timeout=30)
-find_backup = _AddedParameters("namespace cluster backup from_cluster schemas tables invisible_key", version=None)
 restore = _AddedParameters(
     "namespace cluster backup from_cluster create schemas tables replace invisible_key parallel", accept_missing=False
 )

@@ -1,4 +1,4 @@
-"""Adapters for the restore functions at commit 777ac35, which raised an error if the server rejected any object."""
+"""Adapters for released restore functions. At commit 777ac35, they raised an error if the server rejected an object."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from steps.backups.loading.gtids import MAX_TRANSACTIONS
 from steps.backups.loading.objects import run_statements
 from steps.core.errors import StepError
 from steps.core.log import log
+from steps.runbooks.restore.dry_run import plan_load
 
 _Function = Callable[..., Any]
 
@@ -75,3 +76,7 @@ def take_over(current: _Function, target: Any, gtid_set: str, most: int = MAX_TR
 def count_rows(current: _Function, target: Any, tables: Any, loaded: Any, parallel: int) -> None:
     """Call the current `count_rows`, accepting a `RestorePlan` where it expects a list of tables."""
     current(target, tables.tables if isinstance(tables, RestorePlan) else tables, loaded, parallel)
+
+
+def describe_restore(plan: RestorePlan, target: Any, **options: Any) -> list[str]:
+    return list(plan_load(plan, target, **options).actions)

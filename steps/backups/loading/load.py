@@ -88,7 +88,9 @@ class RestoreOutputs:
         is_global=True,
         default="",
     )
-    plan: str = parameter("What a dry run would do, or what was abandoned.", is_global=True, default="")
+    plan: str = parameter(
+        "What the run would do, in a dry run or before an approval, or what was abandoned.", is_global=True, default=""
+    )
 
 
 def restore_from(
@@ -265,6 +267,23 @@ def _refuse_other_schemas(existing: ExistingObjects) -> None:
         )
 
 
+def find_begun(
+    connection: Connection,
+    existing: ExistingObjects,
+    plan: RestorePlan,
+    workflow: str,
+    invisible_key: bool,
+    replace: bool,
+) -> Restore | None:
+    """Return the recorded restore that the run `workflow` resumes, or None. See `find_resumable`."""
+    restores = read_restores(connection)
+    own = [item for item in restores if workflow and item.workflow == workflow]
+    missing_tables = {
+        item.name for restore in own for item in read_missing(connection, restore.id) if item.kind == "table"
+    }
+    return find_resumable(restores, existing, plan, workflow, invisible_key, replace, missing_tables)
+
+
 def _begin(
     connection: Connection,
     target: Target,
@@ -275,20 +294,13 @@ def _begin(
 ) -> Restore:
     """Return the state of a resumable restore of the same dump and objects, or else record a new restore."""
     existing = read_existing_objects(connection)
-    restores = read_restores(connection)
-    own = [item for item in restores if options.workflow and item.workflow == options.workflow]
-    missing_tables = {
-        item.name for restore in own for item in read_missing(connection, restore.id) if item.kind == "table"
-    }
-    resumable = find_resumable(
-        restores, existing, plan, options.workflow, options.invisible_key, options.replace, missing_tables
-    )
+    resumable = find_begun(connection, existing, plan, options.workflow, options.invisible_key, options.replace)
     if resumable is not None:
         log("restore-resumed", phase=resumable.phase, begun_seconds_ago=round(resumable.seconds, 1))
         return resumable
     if options.must_be_empty:
         _refuse_other_schemas(existing)
-    for other in restores:
+    for other in read_restores(connection):
         if other.phase in REPLACE_PHASES and other.scope.overlaps(plan.scope):
             discard(connection, target, other)
             existing = read_existing_objects(connection)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 
@@ -24,7 +24,7 @@ from steps.backups.recovery.partial_backups import log_choice
 from steps.backups.recovery.source_cluster import check_not_forked, find_source, warn_if_stale
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
-from steps.core.declare import option
+from steps.core.declare import TargetOptions, option, option_field
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
@@ -36,23 +36,36 @@ ARCHIVER_SECONDS = 20.0
 """How long to wait for the binlog archive to catch up if the recovery target has not been archived yet."""
 
 
-def recovery_options(function: Callable[..., Any]) -> Callable[..., Any]:
-    for name, kind, text in (
-        ("--skip-gtid", GTIDS, "Replay the binlog archive without these transactions (a GTID set)."),
-        ("--before-gtid", GTIDS, "Replay the binlog archive, and stop just before this transaction."),
-        ("--until-gtid", GTIDS, "Replay the binlog archive, and stop just after this transaction."),
-        (
-            "--until",
-            MOMENT,
-            (
-                "Replay the binlog archive up to this time, including its time zone (2026-12-18T10:00:00+09:00). "
-                "Use latest to replay the whole archive. backup=latest then selects the newest backup before the "
-                "target, or a more complete one that is up to a week older."
-            ),
-        ),
-    ):
-        function = option(name, type=kind, default=None, help=text)(function)
-    return function
+_until = option(
+    "--until",
+    type=MOMENT,
+    help="Replay the binlog archive up to this time, including its time zone (2026-12-18T10:00:00+09:00). "
+    "Use latest to replay the whole archive. backup=latest then selects the newest backup before the "
+    "target, or a more complete one that is up to a week older.",
+)
+_until_gtid = option(
+    "--until-gtid", type=GTIDS, help="Replay the binlog archive, and stop just after this transaction."
+)
+_before_gtid = option(
+    "--before-gtid", type=GTIDS, help="Replay the binlog archive, and stop just before this transaction."
+)
+_skip_gtid = option(
+    "--skip-gtid", type=GTIDS, help="Replay the binlog archive without these transactions (a GTID set)."
+)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RecoveryOptions(TargetOptions):
+    """The base class for the options of a step that can replay the binlog archive."""
+
+    until: str | None = option_field(_until)
+    until_gtid: str | None = option_field(_until_gtid)
+    before_gtid: str | None = option_field(_before_gtid)
+    skip_gtid: str | None = option_field(_skip_gtid)
+
+
+def recovery_options(function: Callable[..., Any]) -> Any:
+    return _until(_until_gtid(_before_gtid(_skip_gtid(function))))
 
 
 def parse_target(

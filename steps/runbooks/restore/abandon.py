@@ -7,15 +7,17 @@ from steps.backups.loading.load import LOCK_SECONDS
 from steps.backups.loading.rows import Target
 from steps.backups.loading.stored_request import ANNOTATION
 from steps.backups.loading.temporary_settings import put_back
-from steps.backups.loading.unfinished import CLONED_ANNOTATION, FINISHED_ANNOTATION, read_unfinished
+from steps.backups.loading.unfinished import CLONED_ANNOTATION, FINISHED_ANNOTATION, UnfinishedRestore, read_unfinished
 from steps.backups.swap.replace import discard
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.cluster.client import CLUSTERS, Kube
+from steps.cluster.resource import Cluster
 from steps.cluster.restores import recovery as recovery_state
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import ENDED_PHASES, LOCK, REPLACE_PHASES, ROLLED_BACK, SCHEMA, read_restores
 from steps.core.errors import Refused, Temporary
 from steps.core.log import log
+from steps.orchestration.frame.change import Plan
 
 
 def abandon_restores(kube: Kube, cluster: str, target: Target, backup: str, *, dry_run: bool) -> str:
@@ -32,12 +34,8 @@ def abandon_restores(kube: Kube, cluster: str, target: Target, backup: str, *, d
         for lock in () if dry_run else (recovery_state.LOCK, LOCK):
             if not query(connection, "SELECT GET_LOCK(%s, %s)", [lock, LOCK_SECONDS])[0][0]:
                 raise Temporary(f"A restore is still running on {cluster}. Stop it before you abandon it.")
-        unfinished = read_unfinished(connection, resource)
-        if not unfinished:
+        if not (found := _selected(connection, resource, backup)):
             return f"{cluster} has no unfinished restore."
-        found = [item for item in unfinished if backup in ("latest", item.backup, _name(item.backup))]
-        if not found:
-            raise Refused.because([f"the unfinished restore is of {unfinished[0].backup}. Set backup to that value"])
         names = ", ".join(item.backup for item in found)
         if dry_run:
             return f"Abandon the restore of {names}, and keep the data of {cluster} as it is."
@@ -70,6 +68,23 @@ def abandon_restores(kube: Kube, cluster: str, target: Target, backup: str, *, d
     if any(item.partial_data for item in found):
         log("warning-given", message=f"{summary} The next backup will copy the data of {cluster}, which is incomplete.")
     return summary
+
+
+def plan_abandon(kube: Kube, cluster: str, target: Target, backup: str) -> Plan:
+    """Return what `abandon_restores` would do."""
+    with target.session() as connection:
+        found = _selected(connection, kube.cluster(cluster), backup)
+    scope = [f"abandon the restore of {item.backup}" for item in found]
+    scope += [f"keep the incomplete data of {item.backup}" for item in found if item.partial_data]
+    return Plan(actions=[abandon_restores(kube, cluster, target, backup, dry_run=True)], scope=scope)
+
+
+def _selected(connection: Connection, resource: Cluster, backup: str) -> list[UnfinishedRestore]:
+    unfinished = read_unfinished(connection, resource)
+    found = [item for item in unfinished if backup in ("latest", item.backup, _name(item.backup))]
+    if unfinished and not found:
+        raise Refused.because([f"the unfinished restore is of {unfinished[0].backup}. Set backup to that value"])
+    return found
 
 
 def _name(place: str) -> str:

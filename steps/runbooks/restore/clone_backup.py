@@ -7,11 +7,8 @@ from contextlib import closing
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 
-import click
-
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.catalog.leases import read_lease
-from steps.backups.like import like
 from steps.backups.loading import temporary_settings
 from steps.backups.loading.disabled_events import disable_events, list_disabled
 from steps.backups.loading.grants import allow_partial_revokes
@@ -36,67 +33,32 @@ from steps.cluster.restores.recovery import RecoveryState, read_recovery
 from steps.cluster.spec.copy import separate_keyring
 from steps.cluster.spec.innodbcluster import (
     CREATED_BY_ANNOTATION,
-    DEFAULT_REQUEST,
-    KEEP,
-    QUANTITY,
-    SETTINGS,
-    VERSION,
-    ClusterRequest,
     new_cluster,
     new_password,
     root_secret,
 )
-from steps.core.declare import option, step, target_options
+from steps.core.declare import step
 from steps.core.errors import Refused
 from steps.core.termination import fail_on_sigterm
-from steps.runbooks.restore import request
 from steps.runbooks.restore.create_copy import checked_copy
+from steps.runbooks.restore.options import NewClusterOptions
 
 
 @step("clone-backup")
-@target_options
-@request.backup
-@like
-@option("--servers", type=click.IntRange(1, 9), default=DEFAULT_REQUEST.servers, help="Final number of servers.")
-@option("--routers", type=click.IntRange(0, 9), default=DEFAULT_REQUEST.routers, help="Number of MySQL Routers.")
-@option("--storage", type=QUANTITY, default=DEFAULT_REQUEST.storage, help="Volume size of each server.")
-@option("--version", type=VERSION, default=None, help="MySQL version. If empty, the backup's version is used.")
-@option("--mycnf", type=SETTINGS, default=None, help="Server settings, which are added to those of the backup.")
-@option("--environment", type=click.Choice(["test", "production", KEEP]), default=KEEP, help="Purpose of the cluster.")
-@option(
-    "--drills",
-    type=click.Choice(["allowed", "forbidden", KEEP]),
-    default=KEEP,
-    help="Whether drills may inject faults.",
-)
-@option("--start-with", type=click.IntRange(1, 9), default=1, help="Number of servers that clone the backup.")
-def clone_backup(
-    namespace: str,
-    cluster: str,
-    backup: str,
-    like: str | None,
-    servers: int,
-    routers: int,
-    storage: str,
-    version: str | None,
-    mycnf: str | None,
-    environment: str,
-    drills: str,
-    start_with: int = 1,
-) -> None:
+def clone_backup(options: NewClusterOptions) -> None:
     """Create a cluster whose servers clone a physical backup from this step's pod.
 
     Nothing is created if the version, platform, settings or volume size is incompatible with the backup. A retry
     restarts the clone in the same cluster. Afterwards, the restore step replays binlogs, starts the event scheduler and
     adds any remaining servers.
     """
-    kube, run = client.connect(namespace), os.environ.get("TIPHYS_WORKFLOW", "")
-    requested = ClusterRequest(servers, routers, version or "", mycnf or "", storage, environment, drills)
+    cluster, backup = options.cluster, options.backup
+    kube, run = client.connect(options.namespace), os.environ.get("TIPHYS_WORKFLOW", "")
     with closing(Bucket.from_environment(connections=16)) as bucket, fail_on_sigterm(), read_lease(bucket, backup, run):
         opened = open_backup(bucket, backup)
 
         def build() -> tuple[Cluster, Object]:
-            wanted, source = NewCluster(kube, bucket, cluster, requested, like).plan(opened)
+            wanted, source = NewCluster(kube, bucket, cluster, options.requested, options.like).plan(opened)
             resource = checked_copy(kube, cluster, source, wanted, 1) if source else new_cluster(cluster, wanted)
             if source and source.name == cluster:
                 # Do not share the keyring, because a source cluster of the same name may run in another namespace.
@@ -109,7 +71,7 @@ def clone_backup(
             mark_new_cluster(resource)
             return resource, root_secret(cluster, new_password())
 
-        seed(kube, opened, cluster, build, servers=start_with)
+        seed(kube, opened, cluster, build, servers=options.start_with)
 
 
 def finish_clone(

@@ -6,9 +6,7 @@ import os
 from contextlib import closing
 from dataclasses import replace
 
-import click
-
-from steps.backups.like import LIKE_ANNOTATION, SERVERS_ANNOTATION, earlier_copy, like, read_source, sized_like
+from steps.backups.like import LIKE_ANNOTATION, SERVERS_ANNOTATION, earlier_copy, read_source, sized_like
 from steps.backups.loading.stored_request import mark_new_cluster
 from steps.backups.loading.time_zone import defer_time_zone
 from steps.clients.mysql.option_file import settings_of
@@ -20,11 +18,6 @@ from steps.cluster.resource import Cluster
 from steps.cluster.spec.copy import copy_of, differences
 from steps.cluster.spec.innodbcluster import (
     CREATED_BY_ANNOTATION,
-    DEFAULT_REQUEST,
-    KEEP,
-    QUANTITY,
-    SETTINGS,
-    VERSION,
     ClusterRequest,
     my_cnf,
     new_password,
@@ -35,69 +28,34 @@ from steps.cluster.spec.quota import fit_quota
 from steps.cluster.spec.references import missing_objects, references
 from steps.cluster.spec.source import SourceSpec
 from steps.cluster.tls import trust_for
-from steps.core.declare import option, step, target_options
+from steps.core.declare import step
 from steps.core.errors import Refused
 from steps.core.log import log
 from steps.runbooks.restore import request
 from steps.runbooks.restore.certificates import certificate_problem, choose_secrets
+from steps.runbooks.restore.options import NewClusterOptions
 
 
 @step("create-copy")
-@target_options
-@request.backup
-@like
-@option("--servers", type=click.IntRange(1, 9), default=DEFAULT_REQUEST.servers, help="Final number of servers.")
-@option("--start-with", type=click.IntRange(1, 9), default=1, help="Number of servers while the backup is loaded.")
-@option("--routers", type=click.IntRange(0, 9), default=DEFAULT_REQUEST.routers, help="Number of MySQL Routers.")
-@option("--storage", type=QUANTITY, default=DEFAULT_REQUEST.storage, help="Volume size of each server.")
-@option("--version", type=VERSION, default=None, help="MySQL version. If empty, the operator's default is used.")
-@option("--mycnf", type=SETTINGS, default=None, help="Server settings that replace those of the source.")
-@option(
-    "--environment",
-    type=click.Choice(["test", "production", KEEP]),
-    default=KEEP,
-    help="Purpose of the cluster. Use keep to copy the value from the source cluster.",
-)
-@option(
-    "--drills",
-    type=click.Choice(["allowed", "forbidden", KEEP]),
-    default=KEEP,
-    help="Whether drills may inject faults. With keep, the value is copied from the source cluster, unless the "
-    "new cluster is a production cluster. In that case, drills are forbidden.",
-)
-def create_copy(
-    namespace: str,
-    cluster: str,
-    backup: str,
-    like: str | None,
-    servers: int,
-    start_with: int,
-    routers: int,
-    storage: str,
-    version: str | None,
-    mycnf: str | None,
-    environment: str,
-    drills: str,
-) -> None:
+def create_copy(options: NewClusterOptions) -> None:
     """Create an InnoDBCluster with the spec of a backup's source or of another cluster.
 
     Nothing is created if the spec refers to a missing object, or if the server certificate is not valid for the new
     pods. This step does not wait for the servers to start. deploy-cluster does that afterwards.
     """
-    if not like:
+    if not options.like:
         return
-    kube = client.connect(namespace)
+    kube, cluster = client.connect(options.namespace), options.cluster
     if (existing := kube.find_cluster(cluster)) is not None:
         earlier_copy(existing)
         log("cluster-unchanged", cluster=cluster)
         return
     with closing(Bucket.from_environment(connections=4)) as bucket:
         found = request.resolve(
-            kube, bucket, cluster=cluster, backup=backup, from_cluster=None, schemas=None, tables=None
+            kube, bucket, cluster=cluster, backup=options.backup, from_cluster=None, schemas=None, tables=None
         )
-        source = read_source(kube, like, found.source, found.name)
-    requested = ClusterRequest(servers, routers, version or "", mycnf or "", storage, environment, drills)
-    create(kube, cluster, source, sized_like(source, requested), start_with)
+        source = read_source(kube, options.like, found.source, found.name)
+    create(kube, cluster, source, sized_like(source, options.requested), options.start_with)
 
 
 def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Cluster:

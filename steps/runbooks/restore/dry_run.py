@@ -1,31 +1,83 @@
-"""The dry run of a restore, which checks the target cluster and lists what would be created, replaced and kept."""
+"""The plan of a restore, for a dry run or an approval. It lists what would be created, replaced, removed and kept."""
 
 from __future__ import annotations
 
+from typing import Any
+
+from steps.backups.catalog.manifest import NotADump
 from steps.backups.dump_format.metadata import NEVER_RESTORED, RestorePlan
 from steps.backups.loading import state as restore_state
-from steps.backups.loading.load import check_empty, check_server, check_tables
+from steps.backups.loading.load import check_empty, check_server, check_tables, find_begun
 from steps.backups.loading.missing import MOST_NAMES
 from steps.backups.loading.objects import missing_accounts
-from steps.backups.loading.resume import find_resumable
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import prepare_cluster
+from steps.backups.recovery.run import check_recovery
 from steps.backups.swap.catalog import TRIGGER, read_catalog
 from steps.backups.swap.displaced_tables import is_replaced, plan_moves, stored_programs
 from steps.backups.swap.rename import Swap
 from steps.backups.swap.staging import qualified
 from steps.backups.swap.triggers import read_triggers
 from steps.clients.mysql.connection import Connection
+from steps.cluster.restores.recovery import read_recovery
 from steps.cluster.restores.scope import read_existing_objects
-from steps.cluster.restores.state import REPLACE_PHASES, Restore, read_restores
+from steps.cluster.restores.state import REPLACE_PHASES, Restore
 from steps.core.log import log
-from steps.core.report.text import join_names
+from steps.core.report.text import counted, join_names
+from steps.orchestration.frame.change import Plan
+from steps.runbooks.restore.choice import BackupChoice
 
 Objects = set[tuple[str, str]]
 """The kind and the quoted, qualified name of each object."""
 
 
-def describe_restore(
+def plan_restore(choice: BackupChoice[Any], target: Target | None) -> Plan:
+    """Check a restore and return its plan, without changing anything. The checks of the cluster need `target`.
+
+    Raises:
+        Refused: The real run would be refused.
+    """
+    options, recovery = choice.options, choice.recovery
+    if recovery and target and not recovery.backup.physical:
+        with target.session() as connection:
+            state = read_recovery(connection)
+        if state and state.done and choice.workflow and state.workflow == choice.workflow:
+            return Plan(actions=[f"Finish the recovery from {state.backup}."])
+        check_recovery(target, recovery, options.invisible_key, options.accept_missing)
+    try:
+        dump = choice.dump
+    except NotADump:
+        if not choice.create:
+            raise
+        name = choice.backup
+        data = Plan(actions=[f"Clone all data of the physical backup {name}."], scope=[f"clone {name}"])
+    else:
+        name = choice.found.name
+        data = plan_load(
+            dump,
+            None if recovery else target,
+            replace=choice.replace,
+            must_be_empty=choice.create,
+            invisible_key=options.invisible_key,
+            accept_missing=options.accept_missing,
+            workflow=choice.workflow,
+        )
+    actions, scope = list(data.actions), list(data.scope or ())
+    if choice.asks:
+        actions.insert(0, f"Restore {name} into {choice.cluster}.")
+    if choice.resource is None:
+        actions.insert(0, f"Deploy the cluster {choice.cluster}.")
+    if choice.create:
+        scope.append(f"{'use the existing' if choice.resource else 'deploy the'} cluster {choice.cluster}")
+    if recovery:
+        actions.append(f"Replay {counted(len(recovery.gtids), 'transaction')}.")
+        scope.append(f"replay the binlog archive {recovery.archive.history.name}")
+    return Plan(
+        actions=actions, scope=scope, may_grow="the number of replayed transactions" if recovery else data.may_grow
+    )
+
+
+def plan_load(
     plan: RestorePlan,
     target: Target | None,
     *,
@@ -33,25 +85,30 @@ def describe_restore(
     must_be_empty: bool,
     invisible_key: bool,
     accept_missing: bool,
-) -> list[str]:
-    """Return the lines that describe what a restore would do. `target` is None if the cluster is not deployed yet.
+    workflow: str = "",
+) -> Plan:
+    """Check the load of a dump, and list its objects. `target` is None if the cluster is not deployed yet.
 
-    Raises:
-        Refused: The real run would be refused.
+    The scope omits the objects that are only created, because the dump determines them.
     """
     check_tables(plan.tables, invisible_key)
     wanted = {item for schema in plan.schemas for item in schema.objects()}
+    # The fingerprint changes if another tool writes a new dump to the same folder.
+    scope = [f"load {plan.place} (fingerprint {plan.fingerprint[:12]})"]
     if target is None:
-        return _listed({"Create": wanted})
+        return Plan(actions=_listed({"Create": wanted}), scope=scope)
     prepare_cluster(target, plan, accept_missing=accept_missing, dry_run=True)
     with target.session() as connection:
         check_server(connection, plan)
         present = read_existing_objects(connection)
         if must_be_empty:
             check_empty(connection, plan, invisible_key)
-        begun = find_resumable(read_restores(connection), present, plan, "", invisible_key, replace)
-        if begun and (begun.phase not in REPLACE_PHASES or restore_state.is_swapped(begun, present)):
-            return [f"Resume the unfinished restore in phase {begun.phase}.", *_listed({"Finish": wanted})]
+        if begun := find_begun(connection, present, plan, workflow, invisible_key, replace):
+            # As in `Change`, a run's plan is not compared again once the run has begun its change.
+            is_own = bool(workflow) and begun.workflow == workflow
+            if is_own or begun.phase not in REPLACE_PHASES or restore_state.is_swapped(begun, present):
+                actions = [f"Resume the unfinished restore in phase {begun.phase}.", *_listed({"Finish": wanted})]
+                return Plan(actions=actions, scope=[] if is_own else scope)
         state = begun or Restore("0" * 32, plan.place, "", plan.scope, invisible_key, None, "", "")
         if replace and plan.schemas:
             plan_moves(connection, plan.scope, present, state.id, coverage=plan.coverage)
@@ -59,14 +116,18 @@ def describe_restore(
         replaced, kept = _live_objects(connection, plan)
         has_others = present.schemas - {*NEVER_RESTORED, *(schema.name for schema in plan.schemas)}
         accounts = {("account", name) for name in missing_accounts(connection, plan) if not has_others}
-    return _listed(
-        {
-            "Create": (wanted - replaced) | accounts,
-            "Replace": wanted & replaced,
-            "Remove, because the backup lacks them (tables are moved aside)": replaced - wanted,
-            "Keep": kept,
-        }
-    )
+    # An interrupted swap can leave staged tables in the live schemas.
+    replaced = {(kind, name) for kind, name in replaced if f".`tiphys_{state.id[:8]}_" not in name}
+    scope += [f"{'replace' if item in wanted else 'remove'} {' '.join(item)}" for item in replaced]
+    scope += [f"create account {name}" for _, name in accounts]
+    groups = {
+        "Create": (wanted - replaced) | accounts,
+        "Replace": wanted & replaced,
+        "Remove, because the backup lacks them (tables are moved aside)": replaced - wanted,
+        "Keep": kept,
+    }
+    may_grow = "the number of rows in the tables that are moved aside" if replaced else ""
+    return Plan(actions=_listed(groups), scope=scope, may_grow=may_grow)
 
 
 def _live_objects(connection: Connection, plan: RestorePlan) -> tuple[Objects, Objects]:

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import os
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 
 import click
@@ -11,20 +10,16 @@ import click
 from steps.backups.catalog.foreign_dumps import is_foreign
 from steps.backups.catalog.manifest import PHYSICAL
 from steps.backups.catalog.missing_files import from_first_intact
-from steps.backups.dump_format.metadata import RestorePlan, read_plan
-from steps.backups.like import like, read_source, report_unapplied
+from steps.backups.dump_format.metadata import RestorePlan
+from steps.backups.like import read_source, report_unapplied
 from steps.backups.loading.cloning import MIN_TRANSACTIONS, can_start_alone, is_worth_cloning
 from steps.backups.loading.extensions import has_extensions
 from steps.backups.loading.load import check_empty, check_tables, is_older
-from steps.backups.loading.stored_request import CHOSEN, encode, parameters_of
+from steps.backups.loading.stored_request import CHOSEN, Parameters, encode
 from steps.backups.loading.stranded_servers import wait_for_servers
-from steps.backups.physical.seeding.choice import NewCluster, check_same_backup, open_backup, unfinished_backup
+from steps.backups.physical.seeding.choice import NewCluster, open_backup, unfinished_backup
 from steps.backups.recovery.conflicts import foresee
 from steps.backups.recovery.run import begun_backup
-from steps.backups.recovery.target import find_plan, parse_target, recovery_options
-from steps.clients.s3.bucket import Bucket
-from steps.cluster import client, options
-from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.spec.copy import lacking, spec_for
 from steps.cluster.spec.innodbcluster import (
@@ -38,11 +33,14 @@ from steps.cluster.spec.innodbcluster import (
     version_for,
 )
 from steps.cluster.spec.source import SourceSpec
-from steps.core.declare import option, parameter, step, target_options
+from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, Refused
 from steps.core.log import log
 from steps.runbooks.restore import request
+from steps.runbooks.restore.choice import BackupChoice, require_approved
 from steps.runbooks.restore.deployment import new_copy, plain_cluster, resumed_copy
+from steps.runbooks.restore.dry_run import plan_restore
+from steps.runbooks.restore.options import BackupSelection
 from steps.runbooks.restore.request import reserve_backup
 
 
@@ -67,70 +65,39 @@ class FindBackupOutputs:
     kind: str = parameter("Kind of the backup: dump or physical.", default="dump")
     goes_on: bool = parameter("Whether the cluster is to be deployed. It is false in a dry run.", default=True)
     request: str = parameter("The encoded parameters of the restore, for the new cluster's annotation.", default="")
+    plan: str = parameter("What the run would do, if it waits for approval.", is_global=True, default="")
 
 
-@step("find-backup")
-@target_options
-@request.backup
-@request.from_cluster
-@request.schemas
-@request.tables
-@request.invisible_key
-@option(
-    "--version",
-    type=VERSION,
-    default=None,
-    help="MySQL version. If empty, the version of the server that was backed up is used.",
-)
-@recovery_options
-@option(
-    "--servers", type=click.IntRange(1, 9), default=3, help="Number of MySQL servers. An odd number is recommended."
-)
-@option(
-    "--clone",
-    type=click.Choice(["auto", "always", "never"]),
-    default="auto",
-    help="Load one server and clone the others from it. With `auto`, this is done for a dump with at least 1 GiB of "
-    "rows, or for a long replay. Otherwise, all servers receive the backup at the same time.",
-)
-@option(
-    "--mycnf",
-    type=SETTINGS,
-    default=None,
-    help="Server settings of a new cluster, as name=value pairs separated by semicolons. They are added to the "
-    "backup's settings.",
-)
-@request.accept_missing
-@like
-@option("--routers", type=click.IntRange(0, 9), default=2, help="Number of MySQL Routers, which clients connect to.")
-@option("--storage", type=QUANTITY, default="5Gi", help="Volume size of each server in a new cluster.")
-@request.keep_events_disabled
-@request.abandon
-@options.dry_run
-def find_backup(
-    namespace: str,
-    cluster: str,
-    backup: str,
-    from_cluster: str | None,
-    schemas: str | None,
-    tables: str | None,
-    invisible_key: bool,
-    version: str | None,
-    until: str | None = None,
-    until_gtid: str | None = None,
-    before_gtid: str | None = None,
-    skip_gtid: str | None = None,
-    servers: int = 3,
-    clone: str = "auto",
-    mycnf: str | None = None,
-    accept_missing: bool = False,
-    like: str | None = None,
-    routers: int = DEFAULT_REQUEST.routers,
-    storage: str = DEFAULT_REQUEST.storage,
-    keep_events_disabled: bool = False,
-    abandon: bool = False,
-    dry_run: bool = False,
-) -> FindBackupOutputs:
+@dataclass(frozen=True, kw_only=True)
+class FindBackupOptions(BackupSelection):
+    version: str | None = option_field(
+        type=VERSION,
+        default=None,
+        help="MySQL version. If empty, the version of the server that was backed up is used.",
+    )
+    servers: int = option_field(
+        type=click.IntRange(1, 9), default=3, help="Number of MySQL servers. An odd number is recommended."
+    )
+    clone: str = option_field(
+        type=click.Choice(["auto", "always", "never"]),
+        default="auto",
+        help="Load one server and clone the others from it. With `auto`, this is done for a dump with at least 1 GiB "
+        "of rows, or for a long replay. Otherwise, all servers receive the backup at the same time.",
+    )
+    mycnf: str | None = option_field(
+        type=SETTINGS,
+        default=None,
+        help="Server settings of a new cluster, as name=value pairs separated by semicolons. They are added to the "
+        "backup's settings.",
+    )
+    routers: int = option_field(
+        type=click.IntRange(0, 9), default=2, help="Number of MySQL Routers, which clients connect to."
+    )
+    storage: str = option_field(type=QUANTITY, default="5Gi", help="Volume size of each server in a new cluster.")
+
+
+@step("find-backup", "preflight")
+def find_backup(options: FindBackupOptions) -> FindBackupOutputs:
     """Find the backup and check that it can be restored. No data is changed.
 
     The run stops before a cluster is created if the backup is missing, incomplete, encrypted with a different key or
@@ -138,84 +105,73 @@ def find_backup(
     again could add servers and Routers. Conflicts with skipped transactions or excluded tables stop the run unless they
     are accepted.
     """
-    request.check_options(backup, from_cluster)
-    request.check_abandon(abandon, create=True)
-    recovery_target = parse_target(until, until_gtid, before_gtid, skip_gtid, partial=bool(schemas or tables))
-    kube = client.connect(namespace)
-    bucket = Bucket.from_environment(connections=16)
-    replayed, recovery = 0, None
-    parameters = parameters_of(backup=backup, from_cluster=from_cluster, create=True, schemas=schemas, tables=tables)
-    parameters |= parameters_of(until=until, until_gtid=until_gtid, before_gtid=before_gtid, skip_gtid=skip_gtid)
-    parameters |= parameters_of(invisible_key=invisible_key, accept_missing=accept_missing, servers=servers, like=like)
-    parameters |= parameters_of(keep_events_disabled=keep_events_disabled)
-
-    def protect(name: str) -> None:
-        if not dry_run:
-            reserve_backup(bucket, name, os.environ.get("TIPHYS_WORKFLOW", ""))
-
-    def with_request(outputs: FindBackupOutputs) -> FindBackupOutputs:
-        return replace(outputs, goes_on=not dry_run, request=encode({**parameters, CHOSEN: outputs.found}))
-
-    try:
-        needs_dump = [
-            f"{name} applies only to a dump"
-            for name, value in (("schemas", schemas), ("tables", tables), ("invisible-key", invisible_key))
-            if value
-        ]
-        requested = ClusterRequest(servers, routers, version or "", mycnf or "", storage)
-        new = NewCluster(kube, bucket, cluster, requested, like, needs_dump)
-        existing = kube.find_cluster(cluster)
-        if begun := unfinished_backup(existing):
-            check_same_backup(bucket, cluster, begun, backup, (namespace, from_cluster or cluster))
-            backup = begun
-        elif existing and backup == "latest":
-            backup = request.first_choice(request.current_primary(kube, existing), existing, parameters)
-        candidates = [] if is_foreign(backup) else new.candidates(backup, from_cluster or cluster)
-        physical = [item.name for item in candidates if item.physical]
-        if physical and backup == "latest" and not recovery_target:
-            candidates = from_first_intact(bucket, candidates)
-        if recovery_target:
-            origin = from_cluster or cluster
-            recovery = find_plan(
-                bucket, backup, origin, namespace, recovery_target, kube, cluster, physical, parameters
-            )
-            backup, replayed = recovery.backup.name, len(recovery.gtids)
-        elif candidates and candidates[0].physical:
-            backup = candidates[0].name
-        if backup in physical:
-            protect(backup)
-            alone = clone == "always" or (clone == "auto" and replayed >= MIN_TRANSACTIONS)
-            return with_request(
-                _physical_outputs(new, backup, alone=alone, recovery=bool(recovery_target) and not dry_run)
-            )
-        found = request.resolve(
-            kube, bucket, cluster=cluster, backup=backup, from_cluster=from_cluster, schemas=schemas, tables=tables
-        )
-        if found.ours:
-            protect(found.name)
-        plan = read_plan(found.source, found.schemas, found.tables)
-        check_tables(plan.tables, invisible_key)
-        if recovery and (recovery.skipped or recovery.backup.exclude) and not accept_missing:
-            foresee(recovery, plan, recovery.archive.history.administrator, invisible_key, accept_missing)
-        wanted = ClusterRequest(servers, routers, mycnf=mycnf or "", storage=storage)
-        copied, unapplied = "", []
-        if not like:
-            deployment = plain_cluster(plan, cluster, wanted, existing, replay=bool(recovery_target))
-        elif existing is not None:
-            deployment = resumed_copy(existing, wanted)
+    choice = BackupChoice(options, create=True)
+    parameters = options.stored(servers=options.servers, create=True)
+    dump_only = {"schemas": options.schemas, "tables": options.tables, "invisible-key": options.invisible_key}
+    needs_dump = [f"{name} applies only to a dump" for name, value in dump_only.items() if value]
+    wanted = ClusterRequest(
+        options.servers, options.routers, options.version or "", options.mycnf or "", options.storage
+    )
+    new = NewCluster(choice.kube, choice.bucket, options.cluster, wanted, options.like, needs_dump)
+    with closing(choice.bucket):
+        is_physical = _choose(choice, new, parameters)
+        if not choice.is_read_only:
+            require_approved(lambda: plan_restore(choice, None))
+        if not choice.is_read_only and (is_physical or choice.found.ours):
+            reserve_backup(choice.bucket, choice.backup if is_physical else choice.found.name, choice.workflow)
+        replayed = len(choice.recovery.gtids) if choice.recovery else 0
+        if is_physical:
+            alone = options.clone == "always" or (options.clone == "auto" and replayed >= MIN_TRANSACTIONS)
+            recovery = bool(choice.recovery) and not choice.is_read_only
+            outputs = _physical_outputs(new, choice.backup, alone=alone, recovery=recovery)
         else:
-            source = read_source(kube, like, found.source, found.name)
-            deployment = new_copy(plan, cluster, wanted, source, replay=bool(recovery_target))
-            copied = source.spec.get("mycnf", "")
-        if existing is not None:
-            _check_cluster_is_empty(kube, cluster, plan, invisible_key, recovery=bool(recovery_target), dry_run=dry_run)
-            deploy_version = version or ""  # If this is empty, deploy-cluster keeps the cluster's version.
-        else:
-            deploy_version = _version(plan, version)
-            given = deployment.overrides or deployment.request.mycnf
-            unapplied = report_unapplied(cluster, plan.settings, given, copied)
-    finally:
-        bucket.close()
+            outputs = _dump_outputs(choice, replace(wanted, version=""), replayed)
+        plan = choice.show(plan_restore(choice, None)) if choice.asks else ""
+    encoded = encode({**parameters, CHOSEN: outputs.found})
+    return replace(outputs, goes_on=not choice.is_read_only, request=encoded, plan=plan)
+
+
+def _choose(choice: BackupChoice[FindBackupOptions], new: NewCluster, parameters: Parameters) -> bool:
+    """Choose the backup and the binlogs, and return whether the backup is physical."""
+    existing = choice.resource
+    if begun := unfinished_backup(existing):
+        choice.continue_clone(begun)
+    elif existing and choice.backup == "latest":
+        choice.backup = request.first_choice(request.current_primary(choice.kube, existing), existing, parameters)
+    candidates = [] if is_foreign(choice.backup) else new.candidates(choice.backup, choice.options.origin)
+    physical = [item.name for item in candidates if item.physical]
+    choice.plan_recovery(physical, parameters)
+    if physical and not choice.recovery:
+        if choice.backup == "latest":
+            candidates = from_first_intact(choice.bucket, candidates)
+        if candidates and candidates[0].physical:
+            choice.backup = candidates[0].name
+    return choice.backup in physical
+
+
+def _dump_outputs(choice: BackupChoice[FindBackupOptions], wanted: ClusterRequest, replayed: int) -> FindBackupOutputs:
+    """Check that the chosen dump can be loaded into the requested cluster, and return this step's outputs."""
+    options, kube, cluster = choice.options, choice.kube, choice.cluster
+    found, plan, recovery = choice.found, choice.dump, choice.recovery
+    check_tables(plan.tables, options.invisible_key)
+    if recovery and (recovery.skipped or recovery.backup.exclude) and not options.accept_missing:
+        foresee(recovery, plan, recovery.archive.history.administrator, options.invisible_key, options.accept_missing)
+    copied, unapplied = "", []
+    if not options.like:
+        deployment = plain_cluster(plan, cluster, wanted, choice.resource, replay=bool(recovery))
+    elif choice.resource is not None:
+        deployment = resumed_copy(choice.resource, wanted)
+    else:
+        source = read_source(kube, options.like, found.source, found.name)
+        deployment = new_copy(plan, cluster, wanted, source, replay=bool(recovery))
+        copied = source.spec.get("mycnf", "")
+    if choice.resource is not None:
+        _check_cluster_is_empty(choice)
+        version = options.version or ""  # If this is empty, deploy-cluster keeps the cluster's version.
+    else:
+        version = _version(plan, options.version)
+        given = deployment.overrides or deployment.request.mycnf
+        unapplied = report_unapplied(cluster, plan.settings, given, copied)
     log(
         "backup-found",
         backup=found.name,
@@ -224,12 +180,14 @@ def find_backup(
         chunks=len(plan.chunks),
         server_version=plan.instance.server_version,
     )
-    cloning = clone == "always" or (clone == "auto" and (is_worth_cloning(plan, replayed) or has_extensions(plan)))
+    cloning = options.clone == "always"
+    if options.clone == "auto":
+        cloning = is_worth_cloning(plan, replayed) or has_extensions(plan)
     if deployment.warning:
         log("warning-given", message=deployment.warning)
-    outputs = FindBackupOutputs(
+    return FindBackupOutputs(
         found=found.name,
-        version=deploy_version,
+        version=version,
         servers=1 if cloning and can_start_alone(kube, cluster) else deployment.request.servers,
         mycnf=deployment.request.mycnf,
         routers=deployment.request.routers,
@@ -237,7 +195,6 @@ def find_backup(
         overrides=deployment.overrides,
         not_copied=", ".join([*deployment.not_copied, *unapplied]),
     )
-    return with_request(outputs)
 
 
 def _physical_outputs(new: NewCluster, name: str, *, alone: bool, recovery: bool) -> FindBackupOutputs:
@@ -283,21 +240,19 @@ def _version(plan: RestorePlan, requested: str | None) -> str:
     return requested or version_for(plan.instance.server_version)
 
 
-def _check_cluster_is_empty(
-    kube: Kube, cluster: str, plan: RestorePlan, invisible_key: bool, *, recovery: bool, dry_run: bool
-) -> None:
+def _check_cluster_is_empty(choice: BackupChoice[FindBackupOptions]) -> None:
     """Raise Refused if the cluster contains data.
 
     The check is skipped if the cluster has no primary yet, because deploy-cluster waits for one.
     """
+    kube, cluster = choice.kube, choice.cluster
     resource = kube.cluster(cluster)
-    credentials = root_credentials(kube, resource)
-    if recovery and not dry_run and resource.is_initialized:
+    if choice.recovery and not choice.is_read_only and resource.is_initialized:
         # A server that restarted during an earlier binlog replay cannot rejoin the group by itself.
         # Make restarted servers rejoin the group now, or deploy-cluster would time out while it waits for them.
-        wait_for_servers(kube, cluster, credentials)
+        wait_for_servers(kube, cluster, root_credentials(kube, resource))
     if target := request.current_primary(kube, resource):
-        if recovery and begun_backup(target):
+        if choice.recovery and begun_backup(target):
             return
         with target.session() as connection:
-            check_empty(connection, plan, invisible_key)
+            check_empty(connection, choice.dump, choice.options.invisible_key)

@@ -10,6 +10,7 @@ import pytest
 
 from eventsources.triggerable import runbook_of
 from steps.core.errors import BadParameters
+from steps.core.outputs import INTERNAL_PREFIX
 from steps.runbooks.deploy_cluster.step import deploy_cluster
 from steps.runbooks.restore.step import restore
 from tiphys.rendering import not_honoured
@@ -99,7 +100,8 @@ def test_template_has_s3_settings_and_global_outputs() -> None:
     template = next(each for each in spec["templates"] if each["name"] == "restore-backup")
     variables = {variable["name"] for variable in template["container"]["env"]}
     assert {"S3_ENDPOINT", "S3_BUCKET", "AWS_SECRET_ACCESS_KEY", "TIPHYS_WORKFLOW"} <= variables
-    published = {o["globalName"] for o in template["outputs"]["parameters"] if o["name"] != "asks-approval"}
+    outputs = [each for each in template["outputs"]["parameters"] if not each["name"].startswith(INTERNAL_PREFIX)]
+    published = {each["globalName"] for each in outputs if each["name"] != "asks-approval"}
     assert published == {
         *("backup", "rows", "seconds", "seconds-applied", "gtid", "gtids-taken", "aside", "checked"),
         *("verdict", "missing-objects", "members-online", "left-out"),

@@ -12,58 +12,23 @@ from steps.backups.catalog.leases import active_leases
 from steps.backups.loading import stored_request as restore_request
 from steps.backups.loading import unfinished as restore_unfinished
 from steps.backups.physical.seeding import choice, seed
-from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import CLUSTER_LABEL
 from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST
 from steps.core.errors import BadParameters, Refused
 from steps.runbooks.backup.step import backup
 from steps.runbooks.deploy_cluster.step import create_or_update
-from steps.runbooks.restore import step as restore_step
 from steps.runbooks.restore.find_backup import find_backup
 from steps.runbooks.restore.step import restore
 from tests.help.backups.binlogs import sql
 from tests.help.backups.server import wait_for_a_free_name
-from tests.help.local.apiserver import object_of
-from tests.help.mysql.group import MEMBER, ROOT
-from tests.help.runbooks.replace import Killed, at, die
+from tests.help.runbooks.replace import Killed, die
+from tests.help.runbooks.restore_shop import AFTER_SWAP, LOAD, SWAP, rows, shop, step, stop
 
-LOAD, SWAP, AFTER_SWAP = "^LOAD DATA", "^LOCK TABLES", "^UNLOCK TABLES"
-
-
-@pytest.fixture
-def shop(source, kube, monkeypatch):
-    """A cluster of one server with the table app.t, whose backup is `shop.first`."""
-    name, bucket = source.name, source.bucket
-    login = {"rootUser": "root", "rootPassword": ROOT.password}
-    kube.create("secrets", object_of("Secret", name, stringData=login))
-    spec = {"secretName": name, "instances": 1}
-    kube.create("innodbclusters", object_of("InnoDBCluster", name, "mysql.oracle.com/v2", spec=spec))
-    labels, containers = {CLUSTER_LABEL: name, "component": "mysqld"}, [{"name": "mysql", "image": "localhost/host:1"}]
-    kube.create("pods", object_of("Pod", f"{name}-0", labels=labels, spec={"containers": containers}))
-    kube.patch("pods", f"{name}-0", {"status": {"phase": "Running", "podIP": MEMBER}}, subresource="status")
-    monkeypatch.setattr(Bucket, "from_environment", lambda connections: bucket)
-    monkeypatch.setattr(Bucket, "close", lambda self: None)
-    monkeypatch.setenv("TIPHYS_WORKFLOW", "restore-1")
-    source.commit("CREATE TABLE app.t (id INT PRIMARY KEY)", "INSERT INTO app.t VALUES (1), (2)")
-    source.commit("CREATE EVENT app.e ON SCHEDULE EVERY 1 YEAR STARTS '2037-01-01' DO DELETE FROM app.t")
-    source.first = source.back_up()
-    return source
-
-
-def step(command, shop, *options):
-    arguments = ["--namespace=tiphys", f"--cluster={shop.name}", *(f"--{option}" for option in options)]
-    with command.make_context("step", arguments) as context:
-        return command.function(**context.params)
+__all__ = ["shop"]
 
 
 def back_up(shop):
     wait_for_a_free_name()
     return step(backup, shop).backup
-
-
-def stop(shop, statement, *options):
-    with pytest.raises(Killed), at(statement, die):
-        step(restore, shop, "backup=latest", "parallel=1", *options)
 
 
 def printed(shop):
@@ -73,10 +38,6 @@ def printed(shop):
     commands = [shlex.split(text) for text in re.findall("`(.*?)`", str(refusal.value))]
     assert all(words[:5] == ["tiphys", "submit", "restore", "-n", "tiphys"] for words in commands)
     return [words[6::2] for words in commands]
-
-
-def rows(shop):
-    return sql(shop.primary, "SELECT id FROM app.t")
 
 
 def leased(shop):
@@ -157,7 +118,7 @@ def test_recovery_is_unfinished_until_its_replay_ends(shop, monkeypatch):
     shop.catch_up()
     shop.commit("DROP SCHEMA app")
     plan = shop.plan()
-    monkeypatch.setattr(restore_step, "find_plan", lambda *_: plan)
+    monkeypatch.setattr("steps.runbooks.restore.choice.find_plan", lambda *_: plan)
     # The source serves as the target here, so it has already executed the archived transactions.
     monkeypatch.setattr("steps.backups.recovery.run._beyond_backup", lambda *_: plan.gtids - plan.gtids)
     monkeypatch.setattr("steps.backups.recovery.run._replay", lambda *_: die())

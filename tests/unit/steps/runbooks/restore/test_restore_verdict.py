@@ -23,12 +23,12 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
 
     resolved = SimpleNamespace(source=None, name="b", ours=False, schemas=[], tables=[], left_out="")
     for name, value in {
-        "client.connect": SimpleNamespace(cluster=lambda name: {}, find_cluster=lambda name: None),
-        "Bucket.from_environment": None,
+        "choice.client.connect": SimpleNamespace(cluster=lambda name: {}, find_cluster=lambda name: None),
+        "choice.Bucket.from_environment": None,
         "request.resolve": resolved,
-        "restore_from": MISSING,
+        "step.restore_from": MISSING,
     }.items():
-        monkeypatch.setattr(f"steps.runbooks.restore.step.{name}", lambda *_, value=value, **__: value)
+        monkeypatch.setattr(f"steps.runbooks.restore.{name}", lambda *_, value=value, **__: value)
     for name, value in {
         "root_credentials": None,
         "query": [("",)],

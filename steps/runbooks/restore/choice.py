@@ -1,0 +1,102 @@
+"""The backup and the binlogs that a run of find-backup or restore has chosen, and the approval of that choice."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Collection
+from functools import cached_property
+from typing import Generic, TypeVar
+
+from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.dump_format.metadata import RestorePlan, read_plan
+from steps.backups.loading.stored_request import Parameters
+from steps.backups.physical.seeding.choice import check_same_backup
+from steps.backups.recovery.target import find_plan, parse_target
+from steps.clients.s3.bucket import Bucket
+from steps.cluster import client
+from steps.cluster.policy import approved_plan, protection
+from steps.core.errors import Refused
+from steps.orchestration.frame.change import AWAITS_APPROVAL, Plan
+from steps.runbooks.restore import request
+from steps.runbooks.restore.options import BackupSelection
+
+Options = TypeVar("Options", bound=BackupSelection)
+
+
+class BackupChoice(Generic[Options]):
+    """One attempt of a step that chooses a backup.
+
+    Attributes:
+        backup: The parameter `backup` at first. The step replaces `latest` as soon as it knows the name.
+        recovery: The binlogs to replay, after `plan_recovery`.
+        resource: The InnoDBCluster at the start of the attempt, if it exists.
+        asks: Whether the step only shows its plan, because the cluster is protected and the run has no approval.
+    """
+
+    def __init__(self, options: Options, *, create: bool, replace: bool = False, connections: int = 16) -> None:
+        request.check_options(options.backup, options.from_cluster)
+        request.check_abandon(options.abandon, create)
+        is_partial = bool(options.schemas or options.tables or replace)
+        self.recovery_target = parse_target(
+            options.until, options.until_gtid, options.before_gtid, options.skip_gtid, partial=is_partial
+        )
+        self.options = options
+        self.cluster = options.cluster
+        self.create = create
+        self.replace = replace
+        self.backup = options.backup
+        self.recovery: RecoveryPlan | None = None
+        self.workflow = os.environ.get("TIPHYS_WORKFLOW", "")
+        self.kube = client.connect(options.namespace)
+        self.bucket = Bucket.from_environment(connections=connections)
+        self.resource = self.kube.find_cluster(self.cluster)
+        self.asks = not options.dry_run and protection.asks_for_approval(options.namespace, self.cluster)
+        self.is_read_only = options.dry_run or self.asks
+
+    def continue_clone(self, begun: str) -> None:
+        """Choose the physical backup that the cluster has begun to restore, unless the options name another one."""
+        check_same_backup(self.bucket, self.cluster, begun, self.backup, (self.options.namespace, self.options.origin))
+        self.backup = begun
+
+    def plan_recovery(self, physical: Collection[str], parameters: Parameters | None = None) -> None:
+        """Choose the binlogs and their backup, if the options have a recovery target. See `find_plan`."""
+        if target := self.recovery_target:
+            origin, namespace = self.options.origin, self.options.namespace
+            self.recovery = find_plan(
+                self.bucket, self.backup, origin, namespace, target, self.kube, self.cluster, physical, parameters
+            )
+            self.backup = self.recovery.backup.name
+
+    @cached_property
+    def found(self) -> request.RestoreRequest:
+        """The chosen dump. It is looked up only once, so that the dump that is loaded is the one that was checked."""
+        return request.resolve(
+            self.kube,
+            self.bucket,
+            cluster=self.cluster,
+            backup=self.backup,
+            from_cluster=self.options.from_cluster,
+            schemas=self.options.schemas,
+            tables=self.options.tables,
+        )
+
+    @cached_property
+    def dump(self) -> RestorePlan:
+        return read_plan(self.found.source, self.found.schemas, self.found.tables)
+
+    def show(self, plan: Plan) -> str:
+        """Return a plan as text. If the step asks for approval, also record what the approval covers."""
+        if not self.asks:
+            return "\n".join(plan.actions)
+        return "\n".join([AWAITS_APPROVAL, *plan.actions, approved_plan.request(plan.scope or (), plan.may_grow)])
+
+
+def require_approved(make_plan: Callable[[], Plan]) -> None:
+    """Raise Refused if the run's approval does not cover its new plan. Other runs skip the plan, which is slow."""
+    try:
+        approved_plan.require_covered(["a phrase that no approval covers"])
+    except Refused:
+        pass
+    else:
+        return
+    approved_plan.require_covered(make_plan().scope or ())

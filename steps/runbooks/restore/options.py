@@ -1,0 +1,87 @@
+"""The options objects of the restore's steps."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import click
+
+from steps.backups.like import like as like_option
+from steps.backups.loading.stored_request import parameters_of
+from steps.backups.recovery.target import RecoveryOptions
+from steps.cluster import options as shared
+from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST, KEEP, QUANTITY, SETTINGS, VERSION, ClusterRequest
+from steps.core.declare import TargetOptions, option_field
+from steps.runbooks.restore import request
+
+_STORED = (
+    *("backup", "from_cluster", "schemas", "tables", "until", "until_gtid", "before_gtid", "skip_gtid"),
+    *("invisible_key", "accept_missing", "like", "keep_events_disabled"),
+)
+
+
+@dataclass(frozen=True, kw_only=True)
+class BackupSelection(RecoveryOptions):
+    """The options that find-backup and restore have in common."""
+
+    backup: str = option_field(request.backup)
+    from_cluster: str | None = option_field(request.from_cluster)
+    schemas: str | None = option_field(request.schemas)
+    tables: str | None = option_field(request.tables)
+    invisible_key: bool = option_field(request.invisible_key)
+    accept_missing: bool = option_field(request.accept_missing)
+    keep_events_disabled: bool = option_field(request.keep_events_disabled)
+    like: str | None = option_field(like_option)
+    abandon: bool = option_field(request.abandon)
+    dry_run: bool = option_field(shared.dry_run)
+
+    @property
+    def origin(self) -> str:
+        """The cluster that `backup=latest` refers to."""
+        return self.from_cluster or self.cluster
+
+    def stored(self, **others: object) -> dict[str, str]:
+        """Return the parameters that are stored with the restore, so that it can be repeated."""
+        return parameters_of(**{name: getattr(self, name) for name in _STORED}, **others)
+
+
+@dataclass(frozen=True, kw_only=True)
+class NewClusterOptions(TargetOptions):
+    """The options of clone-backup and create-copy."""
+
+    backup: str = option_field(request.backup)
+    like: str | None = option_field(like_option)
+    servers: int = option_field(
+        type=click.IntRange(1, 9), default=DEFAULT_REQUEST.servers, help="Final number of servers."
+    )
+    start_with: int = option_field(
+        type=click.IntRange(1, 9), default=1, help="Number of servers while the backup is loaded or cloned."
+    )
+    routers: int = option_field(
+        type=click.IntRange(0, 9), default=DEFAULT_REQUEST.routers, help="Number of MySQL Routers."
+    )
+    storage: str = option_field(type=QUANTITY, default=DEFAULT_REQUEST.storage, help="Volume size of each server.")
+    version: str | None = option_field(
+        type=VERSION,
+        default=None,
+        help="MySQL version. If empty, a physical backup's version is used, or else the operator's default.",
+    )
+    mycnf: str | None = option_field(
+        type=SETTINGS, default=None, help="Server settings, which override those of the source."
+    )
+    environment: str = option_field(
+        type=click.Choice(["test", "production", KEEP]),
+        default=KEEP,
+        help="Purpose of the cluster. With keep and `like`, the value is copied from the source cluster.",
+    )
+    drills: str = option_field(
+        type=click.Choice(["allowed", "forbidden", KEEP]),
+        default=KEEP,
+        help="Whether drills may inject faults. With keep and `like`, the value is copied from the source cluster, "
+        "unless the new cluster is a production cluster. In that case, drills are forbidden.",
+    )
+
+    @property
+    def requested(self) -> ClusterRequest:
+        version, mycnf = self.version or "", self.mycnf or ""
+        return ClusterRequest(self.servers, self.routers, version, mycnf, self.storage, self.environment, self.drills)
