@@ -36,7 +36,7 @@ from restore import BUCKET, s3_environment, s3_server
 from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.step import BackupJob, back_up
 from steps.runbooks.load_sample_data.data import TABLES
 from steps.runbooks.load_sample_data.load import DataSet, count_rows
 from steps.runbooks.load_sample_data.step import fill
@@ -127,7 +127,7 @@ def child(address: str, parallel: int, memory: int) -> None:
     sys.stdin.readline()
     before = time.process_time()
     started = time.monotonic()
-    backup, _ = back_up(topology, ROOT, bucket, "tiphys", selection, parallel=parallel, memory=memory)
+    backup, _ = back_up(BackupJob(topology, ROOT, bucket, "tiphys", selection, parallel=parallel, memory=memory))
     seconds = time.monotonic() - started
     peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
     figures = {"seconds": seconds, "peak_mib": peak, "cpu": time.process_time() - before, "rows": backup.rows}

@@ -33,7 +33,7 @@ from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.s3.bucket import Bucket
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.step import BackupJob, back_up
 from tests.help.backups.server import alone, lone_server
 from tests.help.mysql.group import ROOT, Server
 
@@ -41,7 +41,7 @@ Work = Callable[[str, Bucket], int]
 
 
 def backup(address: str, bucket: Bucket) -> int:
-    return back_up(alone(address), ROOT, bucket, "tiphys", Selection((SCHEMA,)), parallel=4)[0].rows
+    return back_up(BackupJob(alone(address), ROOT, bucket, "tiphys", Selection((SCHEMA,)), parallel=4))[0].rows
 
 
 def restore(address: str, bucket: Bucket) -> int:

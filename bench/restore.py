@@ -38,7 +38,7 @@ from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.topology import majority_topology, read_views
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.step import BackupJob, back_up
 from steps.runbooks.load_sample_data.data import TABLES
 from steps.runbooks.load_sample_data.load import DataSet
 from steps.runbooks.load_sample_data.step import fill
@@ -161,7 +161,9 @@ def main(rows: int, rounds: int, parallel: int) -> None:
             for side, tool in TOOLS.items():
                 tool.dump(ADDRESSES[0], ROOT, folder / side)
                 sides[side] = partial(tool.load, ADDRESSES[0], ROOT, folder / side)
-            backup, _ = back_up(topology, ROOT, bucket, "tiphys", Selection((), (), ("root", "repl")), parallel=2)
+            backup, _ = back_up(
+                BackupJob(topology, ROOT, bucket, "tiphys", Selection((), (), ("root", "repl")), parallel=2)
+            )
 
             def ours() -> None:
                 target = Target(ADDRESSES[0], ROOT)

@@ -7,7 +7,6 @@ import time
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from functools import partial
 from typing import Any
 
 import click
@@ -37,7 +36,7 @@ from steps.cluster.operator.accounts import names_in_secrets
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.spec.source import SourceSpec
 from steps.cluster.topology import QUEUES_SQL, Topology, read_topology
-from steps.core.declare import option, parameter, step, target_options
+from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, Temporary
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
@@ -60,143 +59,136 @@ class BackupOutputs:
     omitted: str = parameter("Broken views that were left out, separated by commas.", is_global=True)
 
 
+@dataclass(frozen=True, kw_only=True)
+class BackupOptions(TargetOptions):
+    include: str | None = option_field(
+        type=PATTERNS,
+        default=None,
+        help="Schemas and tables (schema.table) to back up, separated by commas; * and ? are wildcards. Put "
+        "names that contain a dot in backticks. By default, everything is backed up.",
+    )
+    exclude: str | None = option_field(
+        type=PATTERNS, default=None, help="Schemas and tables to exclude, in the same format as include."
+    )
+    parallel: int = option_field(type=click.IntRange(1, 32), default=4, help="Number of connections that read rows.")
+    method: str = option_field(
+        type=click.Choice(["tiphys", "operator", PHYSICAL]),
+        default="tiphys",
+        help="Backup method. With `tiphys`, this step writes a dump. With `operator`, Oracle's operator writes the "
+        "dump for a MySQLBackup, and this step reads it back to verify it. With `physical`, this step stores an "
+        "encrypted copy of the InnoDB files. That copy restores much faster, but only in full and only into the same "
+        "MySQL series.",
+    )
+    server: str | None = option_field(
+        type=OBJECT_NAME,
+        default=None,
+        help="Server to read from: a pod name, primary or secondary. The default is the secondary with the "
+        "least lag, or the primary if there is no secondary.",
+    )
+    rate_limit: float = option_field(
+        type=click.FloatRange(min=0),
+        default=0,
+        help="Maximum read rate in MB of row data per second, across all connections. Use 0 for no limit.",
+    )
+    lock_timeout: int = option_field(
+        type=click.IntRange(0, 3600),
+        default=LOCK_TIMEOUT_SECONDS,
+        help="Seconds to wait for running statements that change tables or accounts before the backup fails. "
+        "Queries and writes are not blocked during this wait.",
+    )
+    memory: int = option_field(
+        type=click.IntRange(min=144),
+        default=MEMORY_MIB,
+        help="Memory for the step, in MiB. With less memory, it uses fewer connections and smaller upload parts.",
+    )
+    allow_diverged: bool = option_field(
+        type=click.BOOL,
+        default=False,
+        help="Take the backup even if the members have different data. You must also set `server` to a pod name or to "
+        "`primary`. The backup will not contain data that exists only on the other members.",
+    )
+
+    def check(self) -> None:
+        """Raise BadParameters if the options conflict."""
+        if self.method == "operator" and (self.server or self.rate_limit):
+            raise BadParameters(
+                "method=operator does not support server or rate-limit, because the operator controls the dump. Omit "
+                "both parameters."
+            )
+        if self.method == PHYSICAL and (split_patterns(self.include) or split_patterns(self.exclude)):
+            raise BadParameters(
+                "method=physical does not support include or exclude, because it copies the whole server. Omit both "
+                "parameters, or use method=tiphys."
+            )
+        if self.allow_diverged and self.server in (None, "", "secondary"):
+            raise BadParameters(
+                "allow-diverged=true requires a specific member to read from. Set server to a pod name or to primary, "
+                "and use method=tiphys."
+            )
+
+
 @step("backup")
-@target_options
-@option(
-    "--include",
-    type=PATTERNS,
-    default=None,
-    help="Schemas and tables (schema.table) to back up, separated by commas; * and ? are wildcards. Put "
-    "names that contain a dot in backticks. By default, everything is backed up.",
-)
-@option("--exclude", type=PATTERNS, default=None, help="Schemas and tables to exclude, in the same format as include.")
-@option("--parallel", type=click.IntRange(1, 32), default=4, help="Number of connections that read rows.")
-@option(
-    "--method",
-    type=click.Choice(["tiphys", "operator", PHYSICAL]),
-    default="tiphys",
-    help="Backup method. With `tiphys`, this step writes a dump. With `operator`, Oracle's operator writes the dump "
-    "for a MySQLBackup, and this step reads it back to verify it. With `physical`, this step stores an encrypted "
-    "copy of the InnoDB files. That copy restores much faster, but only in full and only into the same MySQL series.",
-)
-@option(
-    "--server",
-    type=OBJECT_NAME,
-    default=None,
-    help="Server to read from: a pod name, primary or secondary. The default is the secondary with the "
-    "least lag, or the primary if there is no secondary.",
-)
-@option(
-    "--rate-limit",
-    type=click.FloatRange(min=0),
-    default=0,
-    help="Maximum read rate in MB of row data per second, across all connections. Use 0 for no limit.",
-)
-@option(
-    "--lock-timeout",
-    type=click.IntRange(0, 3600),
-    default=LOCK_TIMEOUT_SECONDS,
-    help="Seconds to wait for running statements that change tables or accounts before the backup fails. "
-    "Queries and writes are not blocked during this wait.",
-)
-@option(
-    "--memory",
-    type=click.IntRange(min=144),
-    default=MEMORY_MIB,
-    help="Memory for the step, in MiB. With less memory, it uses fewer connections and smaller upload parts.",
-)
-@option(
-    "--allow-diverged",
-    type=click.BOOL,
-    default=False,
-    help="Take the backup even if the members have different data. You must also set `server` to a pod name or to "
-    "`primary`. The backup will not contain data that exists only on the other members.",
-)
-def backup(
-    namespace: str,
-    cluster: str,
-    include: str | None,
-    exclude: str | None,
-    parallel: int,
-    method: str,
-    server: str | None,
-    rate_limit: float,
-    lock_timeout: int,
-    memory: int,
-    allow_diverged: bool = False,
-) -> BackupOutputs:
+def backup(options: BackupOptions) -> BackupOutputs:
     """Write a consistent backup of a cluster's schemas, tables, views, stored programs and accounts to S3.
 
     By default, it reads from the ONLINE secondary with the least lag, or from the primary if there is no secondary. The
     backup is a dump that MySQL Shell can load, plus a tiphys.json that lists each file's size and checksum. With
     method=physical, it is an encrypted copy of the InnoDB files instead.
     """
-    if method == "operator" and (server or rate_limit):
-        raise BadParameters(
-            "method=operator does not support server or rate-limit, because the operator controls the dump. Omit "
-            "both parameters."
-        )
-    if method == PHYSICAL and (split_patterns(include) or split_patterns(exclude)):
-        raise BadParameters(
-            "method=physical does not support include or exclude, because it copies the whole server. Omit both "
-            "parameters, or use method=tiphys."
-        )
-    if allow_diverged and server in (None, "", "secondary"):
-        raise BadParameters(
-            "allow-diverged=true requires a specific member to read from. Set server to a pod name or to primary, "
-            "and use method=tiphys."
-        )
+    namespace, cluster = options.namespace, options.cluster
+    options.check()
     keyring = Keyring.read(os.environ)
-    if method == PHYSICAL:
+    if options.method == PHYSICAL:
         require_key(keyring, namespace)
     kube = client.connect(namespace)
     resource = kube.cluster(cluster)
     credentials = root_credentials(kube, resource)
     cluster_spec = SourceSpec.of(with_declared(kube, resource)).to_json()
     topology = read_topology(kube, cluster, credentials=credentials)
-    refuse_unfinished_restore(topology, credentials, resource, server or "")
+    refuse_unfinished_restore(topology, credentials, resource, options.server or "")
     comparison = compare_members(topology, credentials)
-    if comparison.differences and not allow_diverged:
+    if comparison.differences and not options.allow_diverged:
         raise Refused(
             f"{cluster} was not backed up, because {comparison.summary()}. To back up one member's data, set "
             "allow-diverged=true and server=POD. That backup will not contain data that only the other members "
             "have, and point-in-time recovery from it may be wrong. Run check-cluster for the steps to repair the "
             "cluster."
         )
-    bucket = Bucket.from_environment(connections=parallel + 4)
+    bucket = Bucket.from_environment(connections=options.parallel + 4)
     try:
-        if method == "operator":
+        if options.method == "operator":
             manifest, seconds = operator_backup.back_up_by_operator(
                 kube,
                 topology,
                 credentials,
                 bucket.own,
                 os.environ,
-                include=split_patterns(include),
-                exclude=split_patterns(exclude),
-                parallel=parallel,
+                include=split_patterns(options.include),
+                exclude=split_patterns(options.exclude),
+                parallel=options.parallel,
                 cluster_spec=cluster_spec,
             )
             return _outputs(manifest, seconds)
-        selection = Selection(split_patterns(include), split_patterns(exclude), (credentials.user,))
+        selection = Selection(split_patterns(options.include), split_patterns(options.exclude), (credentials.user,))
         selection = replace(selection, operator_accounts=names_in_secrets(kube, cluster))
-        with fail_on_sigterm() if method == PHYSICAL else nullcontext():
-            manifest, seconds = back_up(
-                topology,
-                credentials,
-                bucket,
-                namespace,
-                selection,
-                parallel=parallel,
-                keyring=keyring,
-                server=server or "",
-                rate_limit=rate_limit,
-                lock_timeout=lock_timeout,
-                memory=memory,
-                cluster_spec=cluster_spec,
-                physical=method == PHYSICAL,
-                diverged=bool(comparison.differences),
-            )
+        job = BackupJob(
+            topology,
+            credentials,
+            bucket,
+            namespace,
+            selection,
+            parallel=options.parallel,
+            keyring=keyring,
+            server=options.server or "",
+            rate_limit=options.rate_limit,
+            lock_timeout=options.lock_timeout,
+            memory=options.memory,
+            cluster_spec=cluster_spec,
+            physical=options.method == PHYSICAL,
+            diverged=bool(comparison.differences),
+        )
+        with fail_on_sigterm() if job.physical else nullcontext():
+            manifest, seconds = back_up(job)
     except DonorNeeded as error:
         # Delay the retry, which could otherwise occupy the donor again before the other server has cloned it.
         log("backup-yielded", reason=str(error), next="wait until all members are ONLINE")
@@ -214,30 +206,11 @@ def _outputs(manifest: Manifest, seconds: float) -> BackupOutputs:
     return BackupOutputs(manifest.name, manifest.rows, manifest.size, round(seconds, 3), ",".join(manifest.omitted))
 
 
-def back_up(
-    topology: Topology,
-    credentials: Credentials,
-    bucket: Bucket,
-    namespace: str,
-    selection: Selection,
-    *,
-    parallel: int,
-    bytes_per_chunk: int = BYTES_PER_CHUNK,
-    keyring: Keyring | None = None,
-    server: str = "",
-    rate_limit: float = 0,
-    lock_timeout: float = LOCK_TIMEOUT_SECONDS,
-    memory: int = MEMORY_MIB,
-    cluster_spec: dict[str, Any] | None = None,
-    physical: bool = False,
-    diverged: bool = False,
-) -> tuple[Manifest, float]:
-    """Back up a group with a known topology. Return the manifest and the duration in seconds.
+@dataclass(frozen=True)
+class BackupJob:
+    """The source, destination and limits of one backup.
 
-    The first attempt lets DDL run, unless it dumps the primary. If DDL ends that attempt, a second one makes DDL wait
-    on the primary.
-
-    Args:
+    Attributes:
         selection: Schemas and tables to dump.
         parallel: Number of connections that read rows. Fewer are used if `memory` is too small.
         bytes_per_chunk: Approximate chunk size before compression.
@@ -249,68 +222,60 @@ def back_up(
         cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
         physical: Whether to write a physical backup, which ignores `selection` and `bytes_per_chunk`.
         diverged: Whether the members have different data. The backup is then marked, and `latest` skips it.
+    """
+
+    topology: Topology
+    credentials: Credentials
+    bucket: Bucket
+    namespace: str
+    selection: Selection
+    parallel: int
+    bytes_per_chunk: int = BYTES_PER_CHUNK
+    keyring: Keyring | None = None
+    server: str = ""
+    rate_limit: float = 0
+    lock_timeout: float = LOCK_TIMEOUT_SECONDS
+    memory: int = MEMORY_MIB
+    cluster_spec: dict[str, Any] | None = None
+    physical: bool = False
+    diverged: bool = False
+
+
+def back_up(job: BackupJob) -> tuple[Manifest, float]:
+    """Back up a group with a known topology. Return the manifest and the duration in seconds.
+
+    The first attempt lets DDL run, unless it dumps the primary. If DDL ends that attempt, a second one makes DDL wait
+    on the primary.
 
     Raises:
         BadParameters: The memory limit is too small, or the server does not exist.
         Temporary: The group has no primary, or the server or the bucket is unavailable.
     """
-    budget = plan_memory(memory, parallel)
-    if budget.readers < parallel:
+    topology = job.topology
+    budget = plan_memory(job.memory, job.parallel)
+    if budget.readers < job.parallel:
         log(
             "connections-reduced",
-            wanted=parallel,
+            wanted=job.parallel,
             used=budget.readers,
-            meaning=f"memory={memory} MiB is not enough for more connections",
+            meaning=f"memory={job.memory} MiB is not enough for more connections",
         )
-    bucket.part_bytes = budget.part_bytes
+    job.bucket.part_bytes = budget.part_bytes
     if topology.primary is None or not topology.primary.address:
         raise Temporary(f"{topology.cluster} has no primary: {topology.summary()}. Run check-cluster.")
     started = time.monotonic()
-    attempt = partial(
-        _attempt,
-        topology,
-        credentials,
-        bucket,
-        namespace,
-        selection,
-        readers=budget.readers,
-        bytes_per_chunk=bytes_per_chunk,
-        keyring=keyring,
-        server=server,
-        rate_limit=rate_limit,
-        lock_timeout=lock_timeout,
-        cluster_spec=cluster_spec,
-        physical=physical,
-        diverged=diverged,
-    )
     try:
-        manifest = attempt(is_second=False)
+        manifest = _attempt(job, budget.readers, is_second=False)
     except (SnapshotLost, DdlDelayed) as error:
-        if not physical and choose_source(topology, {}, server) is topology.primary:
+        if not job.physical and choose_source(topology, {}, job.server) is topology.primary:
             raise
         log("backup-yielded", reason=str(error), next="start again, and make DDL wait on the primary")
-        manifest = attempt(is_second=True)
+        manifest = _attempt(job, budget.readers, is_second=True)
     return manifest, time.monotonic() - started
 
 
-def _attempt(
-    topology: Topology,
-    credentials: Credentials,
-    bucket: Bucket,
-    namespace: str,
-    selection: Selection,
-    *,
-    readers: int,
-    bytes_per_chunk: int,
-    keyring: Keyring | None,
-    server: str,
-    rate_limit: float,
-    lock_timeout: float,
-    cluster_spec: dict[str, Any] | None,
-    physical: bool,
-    diverged: bool,
-    is_second: bool,
-) -> Manifest:
+def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
+    topology, credentials, bucket = job.topology, job.credentials, job.bucket
     assert topology.primary is not None
     with session(topology.primary.address, SERVER_PORT, credentials, what="the primary") as connection:
         query(connection, SESSION_SQL)
@@ -318,16 +283,16 @@ def _attempt(
             raise Temporary(f"DDL cannot be delayed on {topology.primary.pod}, because it is read-only. Try again.")
         queues = {str(row[0]): int(row[1] or 0) + int(row[2] or 0) for row in query(connection, QUEUES_SQL)}
         events = read_enabled_events(connection)
-        histograms = {} if physical else read_histograms(connection)
-        settings = read_settings(connection, selection.operator_accounts)
-    selection = replace(selection, operator_accounts=settings.operator_accounts)
-    source = choose_source(topology, queues, server)
+        histograms = {} if job.physical else read_histograms(connection)
+        settings = read_settings(connection, job.selection.operator_accounts)
+    selection = replace(job.selection, operator_accounts=settings.operator_accounts)
+    source = choose_source(topology, queues, job.server)
     name = f"{topology.cluster}-{datetime.now(UTC):%Y%m%d-%H%M%S}"
     log("backup-started", backup=name, source=source.pod, role=source.role, behind=queues.get(source.id, 0))
     # On the primary, DDL that waits for a reader's table would block all queries on it. The instance lock avoids that.
-    must_block = is_second or (source is topology.primary and not physical)
-    ddl_lock = block_ddl(topology.primary, [source], credentials, lock_timeout) if must_block else nullcontext()
-    if physical:
+    must_block = is_second or (source is topology.primary and not job.physical)
+    ddl_lock = block_ddl(topology.primary, [source], credentials, job.lock_timeout) if must_block else nullcontext()
+    if job.physical:
         if recovering := [member.pod for member in topology.members if member.state == "RECOVERING"]:
             raise Temporary(
                 f"{recovering[0]} is RECOVERING and may need to clone {source.pod}. Wait until it is ONLINE."
@@ -337,41 +302,47 @@ def _attempt(
         request = PhysicalOptions(
             name,
             topology.cluster,
-            namespace,
+            job.namespace,
             source.pod,
             source.address,
-            require_key(keyring, namespace),
+            require_key(job.keyring, job.namespace),
             readers,
-            rate_limit,
+            job.rate_limit,
             settings,
-            cluster_spec,
+            job.cluster_spec,
             enabled_events=events,
-            diverged=diverged,
+            diverged=job.diverged,
         )
         with read_lease(bucket, name, resumable=False), ddl_lock:
             return write_physical_backup(bucket, credentials, request)
     options = DumpOptions(
         name,
         topology.cluster,
-        namespace,
+        job.namespace,
         source.pod,
         selection,
         events,
-        bytes_per_chunk,
-        keyring=keyring,
-        pace=RateLimiter(rate_limit * 1e6).acquire,
+        job.bytes_per_chunk,
+        keyring=job.keyring,
+        pace=RateLimiter(job.rate_limit * 1e6).acquire,
         histograms=histograms,
         settings=settings,
-        cluster_spec=cluster_spec,
+        cluster_spec=job.cluster_spec,
         allow_ddl=True,
-        diverged=diverged,
+        diverged=job.diverged,
     )
     with (
         # Hold a lease on the backup. Without one, prune-backups deletes an unfinished backup after a day of no writes.
         read_lease(bucket, name, resumable=False),
         ddl_lock,
         take_snapshot(
-            source.address, SERVER_PORT, credentials, readers, what=source.pod, lock_timeout=lock_timeout, watch=True
+            source.address,
+            SERVER_PORT,
+            credentials,
+            readers,
+            what=source.pod,
+            lock_timeout=job.lock_timeout,
+            watch=True,
         ) as snapshot,
     ):
         log("snapshot-taken", begin=snapshot.begin.isoformat(), gtid_executed=snapshot.gtid_executed)

@@ -11,10 +11,11 @@ from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.name_pattern import PATTERNS, NamePattern, quote_if_needed, split_patterns, suggestion
-from steps.cluster import client, options
+from steps.cluster import client
+from steps.cluster import options as shared
 from steps.cluster.credentials import root_credentials
 from steps.cluster.topology import Member, read_topology
-from steps.core.declare import option, parameter, step, target_options
+from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, FoundCritical, FoundWarning, Refused
 from steps.core.log import log, progress
 from steps.core.parameters import OBJECT_NAME
@@ -36,60 +37,58 @@ class CompareMembersOutputs:
     plan: str = parameter("The members and tables to read.", is_global=True)
 
 
+@dataclass(frozen=True, kw_only=True)
+class CompareMembersOptions(TargetOptions):
+    workflow: str = option_field(
+        required=True, type=OBJECT_NAME, help="Name of the workflow, which identifies its progress."
+    )
+    include: str | None = option_field(
+        type=PATTERNS,
+        default=None,
+        help="Schemas and tables (schema.table) to compare, separated by commas; * and ? are wildcards. By default, "
+        "all tables that a backup contains are compared.",
+    )
+    exclude: str | None = option_field(
+        type=PATTERNS, default=None, help="Schemas and tables to exclude, in the same format as include."
+    )
+    rate_limit: float = option_field(
+        type=click.FloatRange(min=0),
+        default=0,
+        help="Maximum read rate on each member, in MB of row data per second. Use 0 for no limit.",
+    )
+    dry_run: bool = option_field(shared.dry_run)
+
+
 @step("compare-members")
-@target_options
-@option("--workflow", required=True, type=OBJECT_NAME, help="Name of the workflow, which identifies its progress.")
-@option(
-    "--include",
-    type=PATTERNS,
-    default=None,
-    help="Schemas and tables (schema.table) to compare, separated by commas; * and ? are wildcards. By default, all "
-    "tables that a backup contains are compared.",
-)
-@option("--exclude", type=PATTERNS, default=None, help="Schemas and tables to exclude, in the same format as include.")
-@option(
-    "--rate-limit",
-    type=click.FloatRange(min=0),
-    default=0,
-    help="Maximum read rate on each member, in MB of row data per second. Use 0 for no limit.",
-)
-@options.dry_run
-def compare_members(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    include: str | None,
-    exclude: str | None,
-    rate_limit: float,
-    dry_run: bool,
-) -> CompareMembersOutputs:
+def compare_members(options: CompareMembersOptions) -> CompareMembersOutputs:
     """Compare the tables of all members at the same GTID set, while clients keep writing.
 
     The exit code is 31 if the members differ, and otherwise 30 if a member or a table could not be compared.
     """
+    namespace, cluster = options.namespace, options.cluster
     kube = client.connect(namespace)
     resource = kube.cluster(cluster)
     if resource.server_count < 2:
         raise Refused.because([f"{cluster} has only one server; to check it against a backup, run verify-backup"])
     credentials = root_credentials(kube, resource)
     topology = partial(read_topology, kube, cluster, credentials=credentials)
-    selection = Selection(split_patterns(include), split_patterns(exclude))
+    selection = Selection(split_patterns(options.include), split_patterns(options.exclude))
     members, absent = online_members(topology())
     tables = _selected_tables(members, credentials, selection)
     plan = describe_plan([member.pod for member in members], absent, tables)
-    plan = f"{DRY_RUN} {plan}" if dry_run else plan
-    log("plan-made", plan=plan, dry_run=dry_run)
-    if dry_run:
+    plan = f"{DRY_RUN} {plan}" if options.dry_run else plan
+    log("plan-made", plan=plan, dry_run=options.dry_run)
+    if options.dry_run:
         return CompareMembersOutputs("", "", "", plan)
 
     def store(text: str | None) -> None:
         kube.patch_cluster(cluster, {"metadata": {"annotations": {PROGRESS: text}}})
 
-    state = State.resume(resource.annotations.get(PROGRESS, ""), workflow)
+    state = State.resume(resource.annotations.get(PROGRESS, ""), options.workflow)
     if state.table:
         log("comparison-resumed", table=".".join(state.table), rows=state.rows)
     with progress("rows compared", sum(tables.values()) - state.rows, "rows") as bar:
-        limiter = RateLimiter(rate_limit * 1e6)
+        limiter = RateLimiter(options.rate_limit * 1e6)
         members = compare(
             topology, credentials, selection, state, limiter=limiter, bar=bar, save=lambda: store(state.to_json())
         )

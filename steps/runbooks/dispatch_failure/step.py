@@ -11,7 +11,7 @@ from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.policy.declared import may_be_on
 from steps.cluster.resource import Cluster
-from steps.core.declare import option, parameter, step
+from steps.core.declare import option_field, parameter, step
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME, Text
 from steps.orchestration.incidents import own_runs
@@ -67,33 +67,37 @@ class Failure:
         return had_recovered or self.at > incident.latest + QUIET
 
 
+@dataclass(frozen=True, kw_only=True)
+class DispatchFailureOptions:
+    namespace: str = option_field(required=True, type=NAMESPACE_NAME, help="Namespace of the pod.")
+    pod: str = option_field(required=True, type=OBJECT_NAME, help="Name of the server's pod.")
+    change: str = option_field(
+        required=True, type=click.Choice(list(CHANGES)), help="Observed change in the pod's state."
+    )
+    at: str | None = option_field(
+        type=TIMESTAMP, help="Time of the pod's state change, or its deletionTimestamp. The default is now."
+    )
+    grace_seconds: int = option_field(
+        type=click.IntRange(0),
+        default=0,
+        help="Grace period of a deleted pod, in seconds. It is subtracted from `at` to get the time of the deletion.",
+    )
+    ready_since: str | None = option_field(
+        type=TIMESTAMP, help="Time when the pod last became ready. Empty if the pod was not ready before the change."
+    )
+
+
 @step(NAME)
-@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the pod.")
-@option("--pod", required=True, type=OBJECT_NAME, help="Name of the server's pod.")
-@option("--change", required=True, type=click.Choice(list(CHANGES)), help="Observed change in the pod's state.")
-@option("--at", type=TIMESTAMP, help="Time of the pod's state change, or its deletionTimestamp. The default is now.")
-@option(
-    "--grace-seconds",
-    type=click.IntRange(0),
-    default=0,
-    help="Grace period of a deleted pod, in seconds. It is subtracted from `at` to get the time of the deletion.",
-)
-@option(
-    "--ready-since",
-    type=TIMESTAMP,
-    help="Time when the pod last became ready. Empty if the pod was not ready before the change.",
-)
-def dispatch_failure(
-    namespace: str, pod: str, change: str, at: str | None, grace_seconds: int, ready_since: str | None
-) -> DispatchFailureOutputs:
+def dispatch_failure(options: DispatchFailureOptions) -> DispatchFailureOutputs:
     """Start an incident report for a failed server, if its cluster has the label tiphys.dev/incidents: "on".
 
     Nothing is started if a Tiphys run caused the failure, or if the incident already has a report.
     """
-    kube, now = client.connect(namespace), datetime.now(UTC)
-    stamp = parse_event_time(at or "")
-    time = min(stamp - timedelta(seconds=grace_seconds), now) if stamp else now
-    failure = Failure(pod, change, time, parse_event_time(ready_since or ""))
+    pod, change = options.pod, options.change
+    kube, now = client.connect(options.namespace), datetime.now(UTC)
+    stamp = parse_event_time(options.at or "")
+    time = min(stamp - timedelta(seconds=options.grace_seconds), now) if stamp else now
+    failure = Failure(pod, change, time, parse_event_time(options.ready_since or ""))
     cluster = cluster_of(kube.clusters(), pod)
     skipped = _why_skipped(kube, cluster, failure) if cluster else "the pod belongs to no existing cluster"
     if skipped or cluster is None:

@@ -13,7 +13,7 @@ import click
 from steps.cluster import client
 from steps.cluster.health.finding import unknown
 from steps.cluster.waiting import FAILOVER_SECONDS
-from steps.core.declare import artifact, option, parameter, step, target_options
+from steps.core.declare import TargetOptions, artifact, option_field, parameter, step
 from steps.core.documents import lookup
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
@@ -50,40 +50,43 @@ def _without_passwords(context: click.Context, option: click.Parameter, reason: 
     return Redactor().text(reason or "")
 
 
+@dataclass(frozen=True, kw_only=True)
+class IncidentReportOptions(TargetOptions):
+    reason: str = option_field(
+        default="", callback=_without_passwords, help="Why the report was started. Shown in the report."
+    )
+    since: str = option_field(type=PERIOD, default="1h", help="How far to look back, such as 30m or 12h.")
+    wait_seconds: int = option_field(
+        type=click.IntRange(0, 120),
+        default=int(FAILOVER_SECONDS),
+        help="If the group has no primary, how long to wait for one after collecting the evidence.",
+    )
+    operator_namespace: str = option_field(
+        type=NAMESPACE_NAME,
+        default=OPERATOR,
+        help="Namespace of the MySQL operator, whose log is read if that is allowed. Cannot be set through a webhook.",
+    )
+
+
 @step("incident-report")
-@target_options
-@option("--reason", default="", callback=_without_passwords, help="Why the report was started. Shown in the report.")
-@option("--since", type=PERIOD, default="1h", help="How far to look back, such as 30m or 12h.")
-@option(
-    "--wait-seconds",
-    type=click.IntRange(0, 120),
-    default=int(FAILOVER_SECONDS),
-    help="If the group has no primary, how long to wait for one after collecting the evidence.",
-)
-@option(
-    "--operator-namespace",
-    type=NAMESPACE_NAME,
-    default=OPERATOR,
-    help="Namespace of the MySQL operator, whose log is read if that is allowed. Cannot be set through a webhook.",
-)
-def incident_report(
-    namespace: str, cluster: str, reason: str, since: str, wait_seconds: int, operator_namespace: str
-) -> IncidentReportOutputs:
+def incident_report(options: IncidentReportOptions) -> IncidentReportOutputs:
     """Collect the evidence of a failure, and report its likely cause, a timeline and the current health.
 
     This step is read-only. It succeeds whenever it has written the report, whatever the state of the cluster.
     """
-    start = datetime.now(UTC) - timedelta(seconds=min(duration_seconds(since) or 0, LONGEST_PERIOD.total_seconds()))
-    kube = client.connect(namespace)
-    collector = Collector(kube, cluster, operator_namespace)
+    cluster = options.cluster
+    seconds = min(duration_seconds(options.since) or 0, LONGEST_PERIOD.total_seconds())
+    start = datetime.now(UTC) - timedelta(seconds=seconds)
+    kube = client.connect(options.namespace)
+    collector = Collector(kube, cluster, options.operator_namespace)
     evidence = collector.collect(start)
     has_events = any(lookup(event, "involvedObject", "kind") == "InnoDBCluster" for event in evidence.events)
     if evidence.is_deleted and not evidence.servers and not has_events:
         # The cluster name is probably misspelled, so raise the error that lists the existing clusters.
         kube.cluster(cluster)
     log("evidence-collected", logs=len(evidence.logs), events=len(evidence.events), members=len(evidence.members))
-    if wait_seconds and collector.credentials and present.needs_primary(evidence):
-        present.wait_for_primary(kube, cluster, collector.credentials, wait_seconds)
+    if options.wait_seconds and collector.credentials and present.needs_primary(evidence):
+        present.wait_for_primary(kube, cluster, collector.credentials, options.wait_seconds)
         evidence = collector.collect(start).after(evidence)
     if evidence.is_state_unknown:
         findings = [unknown("health", "no server's certificate could be verified")]
@@ -93,7 +96,7 @@ def incident_report(
     objects = [evidence.resource or {}, *evidence.seen_servers, *evidence.routers]
     redactor = Redactor(collector.secrets | inline_secrets(objects))
     run = os.environ.get("TIPHYS_WORKFLOW", "")
-    reason = redactor.text(reason or "")[:REASON_LENGTH]
+    reason = redactor.text(options.reason or "")[:REASON_LENGTH]
     document = report.document(evidence, _diagnose(evidence), findings, reason, run, redactor)
     for gap in document["not_collected"]:
         log("evidence-missing", **gap)

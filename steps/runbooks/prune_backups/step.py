@@ -13,6 +13,7 @@ from contextlib import closing
 from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -30,7 +31,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import list_objects, list_uploads
 from steps.cluster.resource import Cluster
-from steps.core.declare import artifact, option, parameter, step, target_options
+from steps.core.declare import TargetOptions, artifact, option_field, parameter, step
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
@@ -69,67 +70,40 @@ class PruneBackupsOutputs:
     report: Path | None = artifact("Every decision with its reason, as JSON.", REPORT)
 
 
+def _rule(meaning: str, value: int) -> Any:
+    """Declare the option for a retention rule, whose default is `value`."""
+    source = f"the value comes from the cluster's annotation, or is {value} if the annotation does not set it"
+    return option_field(type=_COUNT, default=None, help=f"{meaning} If empty, {source}.")
+
+
+@dataclass(frozen=True, kw_only=True)
+class PruneBackupsOptions(TargetOptions):
+    keep_last: int | None = _rule("Keep this many of the newest backups.", 3)
+    keep_daily: int | None = _rule("Keep the newest backup of each day, for this many days.", 7)
+    keep_weekly: int | None = _rule("Keep the newest backup of each week, for this many weeks.", 4)
+    keep_monthly: int | None = _rule("Keep the newest backup of each month, for this many months.", 6)
+    max_age_days: int | None = _rule(
+        "Remove backups older than this many days, even if a keep rule selects them. 0 means no limit.", 0
+    )
+    max_count: int | None = _rule(
+        "Keep at most this many backups, even if the keep rules select more. 0 means no limit.", 0
+    )
+    dry_run: bool = option_field(
+        type=click.BOOL,
+        default=True,
+        help="Only show what would be removed, and which rule keeps each remaining backup.",
+    )
+    adopt: str | None = option_field(
+        type=_OWNERS,
+        default=None,
+        help="Installations whose existing backups and binlogs of this cluster become ours, now and in later runs. "
+        "Specify the IDs that a dry run shows, separated by commas, or `unknown` for data that records no owner. "
+        "Cannot be set through a webhook.",
+    )
+
+
 @step("prune-backups")
-@target_options
-@option(
-    "--keep-last",
-    type=_COUNT,
-    default=None,
-    help="Keep this many of the newest backups. "
-    "If empty, the value comes from the cluster's annotation, or is 3 if the annotation does not set it.",
-)
-@option(
-    "--keep-daily",
-    type=_COUNT,
-    default=None,
-    help="Keep the newest backup of each day, for this many days. "
-    "If empty, the value comes from the cluster's annotation, or is 7 if the annotation does not set it.",
-)
-@option(
-    "--keep-weekly",
-    type=_COUNT,
-    default=None,
-    help="Keep the newest backup of each week, for this many weeks. "
-    "If empty, the value comes from the cluster's annotation, or is 4 if the annotation does not set it.",
-)
-@option(
-    "--keep-monthly",
-    type=_COUNT,
-    default=None,
-    help="Keep the newest backup of each month, for this many months. "
-    "If empty, the value comes from the cluster's annotation, or is 6 if the annotation does not set it.",
-)
-@option(
-    "--max-age-days",
-    type=_COUNT,
-    default=None,
-    help="Remove backups older than this many days, even if a keep rule selects them. 0 means no limit. "
-    "If empty, the value comes from the cluster's annotation, or is 0 if the annotation does not set it.",
-)
-@option(
-    "--max-count",
-    type=_COUNT,
-    default=None,
-    help="Keep at most this many backups, even if the keep rules select more. 0 means no limit. "
-    "If empty, the value comes from the cluster's annotation, or is 0 if the annotation does not set it.",
-)
-@option(
-    "--dry-run",
-    type=click.BOOL,
-    default=True,
-    help="Only show what would be removed, and which rule keeps each remaining backup.",
-)
-@option(
-    "--adopt",
-    type=_OWNERS,
-    default=None,
-    help="Installations whose existing backups and binlogs of this cluster become ours, now and in later runs. Specify "
-    "the IDs that a dry run shows, separated by commas, or `unknown` for data that records no owner. Cannot be set "
-    "through a webhook.",
-)
-def prune_backups(
-    namespace: str, cluster: str, dry_run: bool, adopt: str | None = None, **requested: int | None
-) -> PruneBackupsOutputs:
+def prune_backups(options: PruneBackupsOptions) -> PruneBackupsOutputs:
     """Remove a cluster's expired backups, unneeded binlogs and the remains of interrupted runs.
 
     These backups are always kept: the newest, the newest that passed verification, the newest that has not failed
@@ -139,10 +113,12 @@ def prune_backups(
     from steps.cluster import client
     from steps.cluster.policy.declared import with_declared
 
-    owners = _parse_owners(adopt)
+    namespace, cluster, dry_run = options.namespace, options.cluster, options.dry_run
+    owners = _parse_owners(options.adopt)
     kube = client.connect(namespace)
     resource = kube.find_cluster(cluster)
     declared = with_declared(kube, resource or Cluster({"metadata": {"name": cluster}}), strict=True)
+    requested = {name: value for name, value in asdict(options).items() if name.startswith(("keep_", "max_"))}
     rules = read_rules(declared if resource or _annotation_of(declared) else None, requested)
     with closing(Bucket.from_environment(connections=32)) as bucket:
         removal_pending = any(_cluster_of(marker.split("/")[1]) == cluster for marker in bucket.keys(f"{REMOVING}/"))

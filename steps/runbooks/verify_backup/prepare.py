@@ -29,7 +29,7 @@ from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
-from steps.core.declare import artifact, option, parameter, step, target_options
+from steps.core.declare import TargetOptions, artifact, option_field, parameter, step
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
@@ -51,97 +51,76 @@ class VerifyPrepareOutputs:
     order: Path = artifact("The verification request, which the other steps read.", ORDER)
 
 
+@dataclass(frozen=True, kw_only=True)
+class VerifyPrepareOptions(TargetOptions):
+    backup: str = option_field(
+        type=OBJECT_NAME, default="latest", help="Name of the backup, or latest for the cluster's newest backup."
+    )
+    mode: str = option_field(
+        type=click.Choice(["full", "objects"]),
+        default="full",
+        help="Restore the backup into a scratch cluster and check everything (full), or only check its files "
+        "(objects).",
+    )
+    servers: int = option_field(type=click.IntRange(1, 9), default=1, help="Number of servers in the scratch cluster.")
+    queries: str | None = option_field(
+        type=OBJECT_NAME,
+        default=None,
+        help="ConfigMap with your own queries and their expected results. If empty, CLUSTER-verify-queries is used if "
+        "it exists.",
+    )
+    query_seconds: int = option_field(
+        type=click.IntRange(1, 3600), default=60, help="Timeout for each query, in seconds."
+    )
+    max_rto: str | None = option_field(
+        type=DURATION,
+        default=None,
+        help="Longest acceptable time until the data is usable in a new cluster, such as 15m. A longer time "
+        "gives the verdict FAIL. If empty, the time is only measured.",
+    )
+    max_age: str | None = option_field(
+        type=DURATION,
+        default=None,
+        help="Maximum age of the data in the backup, such as 26h. Older data gives the verdict FAIL. If empty, the "
+        "age is only measured.",
+    )
+    parallel: int = option_field(
+        type=click.IntRange(1, 32), default=4, help="Number of connections that load the data and check it."
+    )
+    timeout_seconds: int = option_field(
+        type=click.IntRange(30, 7200), default=900, help="Timeout for the scratch cluster to start, in seconds."
+    )
+    compare: str = option_field(
+        type=click.Choice(["backup", "source"]),
+        default="backup",
+        help="Compare the restored data with the backup (backup), or also replay the binlog archive and compare every "
+        "table, definition and account with the live cluster (source).",
+    )
+    compare_server: str | None = option_field(
+        type=OBJECT_NAME,
+        default=None,
+        help="Server that compare=source reads: a pod's name, primary or secondary. If empty, the secondary with the "
+        "least lag is read, or the only server.",
+    )
+    rate_limit: float = option_field(
+        type=click.FloatRange(min=0),
+        default=0,
+        help="Read at most this many MB of rows per second on the live cluster, for compare=source. 0 means no limit.",
+    )
+
+
 @step("verify-prepare")
-@target_options
-@option(
-    "--backup",
-    type=OBJECT_NAME,
-    default="latest",
-    help="Name of the backup, or latest for the cluster's newest backup.",
-)
-@option(
-    "--mode",
-    type=click.Choice(["full", "objects"]),
-    default="full",
-    help="Restore the backup into a scratch cluster and check everything (full), or only check its files (objects).",
-)
-@option("--servers", type=click.IntRange(1, 9), default=1, help="Number of servers in the scratch cluster.")
-@option(
-    "--queries",
-    type=OBJECT_NAME,
-    default=None,
-    help="ConfigMap with your own queries and their expected results. If empty, CLUSTER-verify-queries is used if it "
-    "exists.",
-)
-@option("--query-seconds", type=click.IntRange(1, 3600), default=60, help="Timeout for each query, in seconds.")
-@option(
-    "--max-rto",
-    type=DURATION,
-    default=None,
-    help="Longest acceptable time until the data is usable in a new cluster, such as 15m. A longer time "
-    "gives the verdict FAIL. If empty, the time is only measured.",
-)
-@option(
-    "--max-age",
-    type=DURATION,
-    default=None,
-    help="Maximum age of the data in the backup, such as 26h. Older data gives the verdict FAIL. If empty, the age is "
-    "only measured.",
-)
-@option(
-    "--parallel", type=click.IntRange(1, 32), default=4, help="Number of connections that load the data and check it."
-)
-@option(
-    "--timeout-seconds",
-    type=click.IntRange(30, 7200),
-    default=900,
-    help="Timeout for the scratch cluster to start, in seconds.",
-)
-@option(
-    "--compare",
-    type=click.Choice(["backup", "source"]),
-    default="backup",
-    help="Compare the restored data with the backup (backup), or also replay the binlog archive and compare every "
-    "table, definition and account with the live cluster (source).",
-)
-@option(
-    "--compare-server",
-    type=OBJECT_NAME,
-    default=None,
-    help="Server that compare=source reads: a pod's name, primary or secondary. If empty, the secondary with the "
-    "least lag is read, or the only server.",
-)
-@option(
-    "--rate-limit",
-    type=click.FloatRange(min=0),
-    default=0,
-    help="Read at most this many MB of rows per second on the live cluster, for compare=source. 0 means no limit.",
-)
-def verify_prepare(
-    namespace: str,
-    cluster: str,
-    backup: str,
-    mode: str,
-    servers: int,
-    queries: str | None,
-    query_seconds: int,
-    max_rto: str | None,
-    max_age: str | None,
-    parallel: int,
-    timeout_seconds: int,
-    compare: str = "backup",
-    compare_server: str | None = None,
-    rate_limit: float = 0,
-) -> VerifyPrepareOutputs:
+def verify_prepare(options: VerifyPrepareOptions) -> VerifyPrepareOutputs:
     """Find the backup, read the user-defined queries and validate all parameters before anything is created."""
-    check_comparison(cluster, mode, compare, compare_server, rate_limit)
+    namespace, cluster = options.namespace, options.cluster
+    check_comparison(cluster, options.mode, options.compare, options.compare_server, options.rate_limit)
     kube = client.connect(namespace)
     # Reject an invalid duration now, rather than after the restore.
-    budgets = [None if text is None else parse_duration(text) for text in (max_rto, max_age)]
-    queries_from, user_queries = ("", []) if mode == "objects" else read_queries(kube, cluster, queries)
+    budgets = [None if text is None else parse_duration(text) for text in (options.max_rto, options.max_age)]
+    queries_from, user_queries = ("", []) if options.mode == "objects" else read_queries(kube, cluster, options.queries)
     run = os.environ.get("TIPHYS_WORKFLOW") or f"by-hand-{os.getpid()}"
     with closing(Bucket.from_environment(connections=4)) as bucket:
-        source = find_backup(bucket, backup, cluster, namespace, physical=True)
+        source = find_backup(bucket, options.backup, cluster, namespace, physical=True)
         name = source.prefix.rstrip("/").rpartition("/")[2]
         request = VerificationRequest(
             run=run,
@@ -149,27 +128,27 @@ def verify_prepare(
             cluster=cluster,
             backup=name,
             place=source.place,
-            mode=mode,
+            mode=options.mode,
             started_at=now(),
             program=version("tiphys"),
             scratch=scratch_name(cluster, run),
-            servers=servers,
-            parallel=parallel,
-            timeout_seconds=timeout_seconds,
-            query_seconds=query_seconds,
+            servers=options.servers,
+            parallel=options.parallel,
+            timeout_seconds=options.timeout_seconds,
+            query_seconds=options.query_seconds,
             max_rto=budgets[0],
             max_age=budgets[1],
             queries_from=queries_from,
             questions=tuple(user_queries),
-            binlogs=mode == "full" and has_archive(kube, bucket, cluster),
-            compare=compare,
-            compare_server=compare_server or "",
-            rate_limit=rate_limit,
+            binlogs=options.mode == "full" and has_archive(kube, bucket, cluster),
+            compare=options.compare,
+            compare_server=options.compare_server or "",
+            rate_limit=options.rate_limit,
         )
         # Keep the backup's read lease after this step ends, so that the backup cannot be pruned between steps.
         with read_lease(bucket, name, run, lingers=True):
             request = with_manifest(
-                request, read_manifest(bucket, source.prefix + MANIFEST, name, locked=mode == "objects")
+                request, read_manifest(bucket, source.prefix + MANIFEST, name, locked=options.mode == "objects")
             )
     log(
         "verification-started",
@@ -183,7 +162,7 @@ def verify_prepare(
     )
     path = save_record(ORDER, request)
     age = request.age_seconds if request.moment else None
-    return VerifyPrepareOutputs(request.backup, age, mode == "full" and not request.problem, path)
+    return VerifyPrepareOutputs(request.backup, age, options.mode == "full" and not request.problem, path)
 
 
 def check_comparison(cluster: str, mode: str, compare: str, server: str | None, rate_limit: float) -> None:

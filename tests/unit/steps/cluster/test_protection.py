@@ -152,6 +152,17 @@ def test_dry_run_needs_no_approval(cluster: Cluster, name: str) -> None:
     assert cluster.worked and "drill-approval" not in cluster.pods
 
 
+@pytest.mark.parametrize("values", [{}, {"dry_run": "true"}])
+@pytest.mark.parametrize("create", ["false", "true"])
+def test_refused_restore_starts_no_rollback_pod(cluster, monkeypatch, create, values):
+    def refuse(*_, **__):
+        raise Refused("The cluster has data.")
+
+    monkeypatch.setattr(cluster, "check", refuse)
+    assert cluster.submit("restore", create=create, **values).phase == "Failed"
+    assert [pod for pod in cluster.pods if pod != "notify"] == ["find-backup" if create == "true" else "restore"]
+
+
 @pytest.mark.parametrize(
     ("name", "entrypoint"),
     [("scale-cluster", "scale-cluster"), ("upgrade-cluster", "upgrade-cluster"), ("rebuild-member", "rebuild-member")],

@@ -1,0 +1,70 @@
+"""Tests of the lines in `moved.txt` that turn a function's released parameters into the fields of one object."""
+
+import dataclasses
+import functools
+import inspect
+import typing
+from pkgutil import resolve_name
+
+import pytest
+
+from steps.moved import MovedModules
+from tests.help import PROJECT
+
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
+
+TABLE = MovedModules("steps", PROJECT / "steps/moved.txt").table
+LISTED = {
+    old.partition("(")[0]: old.removesuffix(")").partition("(")[2].split(",")
+    for old, new in TABLE.items()
+    if new == "steps.compat.options:from_parameters"
+}
+
+
+@functools.cache
+def released_orders():
+    """Return the positional and keyword-only parameters of each listed function in each release, oldest first."""
+    places = {id(resolve_name(place)): place for place in LISTED}
+    orders = {place: [] for place in LISTED}
+    for release in sorted((PROJECT / "tests/data/api").glob("*.txt")):
+        for module, *entries in (line.split() for line in release.read_text().splitlines() if line[0] != "#"):
+            for entry in entries:
+                name, is_callable, parameters = entry.removesuffix(")").partition("(")
+                if is_callable and ":" not in module and (place := places.get(id(resolve_name(f"{module}:{name}")))):
+                    positional, _, keyword_only = parameters.replace("=", "").partition("*")
+                    orders[place].append((current_names(place, positional), current_names(place, keyword_only)))
+    return orders
+
+
+def current_names(place, names):
+    return [TABLE[f"{place}({name})"] if is_renamed(place, name) else name for name in names.split(",") if name]
+
+
+def is_renamed(place, name):
+    return ":" not in TABLE.get(f"{place}({name})", ":")
+
+
+def order_of_own_adapter(place):
+    """Return the parameters of the adapter for a release whose order a later release has changed, if there is one."""
+    adapter = TABLE.get(f"{place}()")
+    return list(inspect.signature(resolve_name(adapter)).parameters)[1:] if adapter else None
+
+
+@pytest.mark.parametrize("place", LISTED)
+def test_line_has_the_parameter_order_of_every_release(place):
+    listed, orders = LISTED[place], released_orders()[place]
+    assert orders, "no release had this function"
+    assert listed == [*orders[-1][0], *orders[-1][1]]
+    for positional, keyword_only in orders:
+        # An earlier release may lack the parameters that were added last.
+        assert positional in (listed[: len(positional)], order_of_own_adapter(place))
+        assert set(keyword_only) <= set(listed)
+
+
+@pytest.mark.parametrize("place", LISTED)
+def test_each_listed_name_is_a_field_of_the_options_object(place):
+    function = resolve_name(place)
+    function = inspect.unwrap(getattr(function, "function", function))
+    [parameter] = inspect.signature(function).parameters
+    fields = dataclasses.fields(typing.get_type_hints(function)[parameter])
+    assert set(LISTED[place]) <= {field.name for field in fields}
