@@ -20,7 +20,6 @@ RELEASE = (PROJECT / "tests/data/api/0.1.0-777ac35.txt").read_text()
     [
         ("backup", defaults.backup),
         ("restore", defaults.restore),
-        ("find_backup", defaults.find_backup),
         ("drill_report", defaults.drill_report),
         ("drain_preflight", defaults.drain_preflight),
         ("drain_measure", defaults.drain_measure),

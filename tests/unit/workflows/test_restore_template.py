@@ -59,7 +59,7 @@ def test_cluster_is_deployed_only_with_create_and_without_dry_run() -> None:
     ]
     goes_on = "{{steps.find-backup.outputs.parameters.goes-on}} == true"
     allowed = "{{steps.find-backup.outputs.parameters.asks-approval}} != true"
-    assert [(name, step.get("when")) for name, step in steps_of("create-and-restore").items()] == [
+    assert [(name, step.get("when")) for name, step in steps_of("create-and-restore-steps").items()] == [
         ("find-backup", None),
         (
             "clone-backup",
@@ -73,7 +73,7 @@ def test_cluster_is_deployed_only_with_create_and_without_dry_run() -> None:
 
 
 def test_new_cluster_gets_version_and_settings_from_find_backup() -> None:
-    steps = steps_of("create-and-restore")
+    steps = steps_of("create-and-restore-steps")
     finding, deploying = (
         {given["name"]: given["value"] for given in steps[name]["arguments"]["parameters"]}
         for name in ("find-backup", "deploy-cluster")
