@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from hera.workflows import Steps, WorkflowTemplate
+from hera.workflows import WorkflowTemplate
 
-from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.switch_primary.step import switch_primary
-from workflows.building.containers import call, container
-from workflows.building.overrides import AFTER_FAILURE
+from workflows.building.containers import container
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MEASURING
 
@@ -24,18 +22,12 @@ be chosen, and why. A member whose transactions differ from the primary's is pro
 
 
 def build() -> WorkflowTemplate:
-    """Return the `switch-primary` template. Its exit handler releases the cluster lock after a failure."""
     with runbook(
         "switch-primary",
         title="Switch primary",
         summary="Makes another member the primary.",
         description=DESCRIPTION,
         parameters=workflow_parameters([switch_primary]),
-        on_exit="afterwards",
     ) as template:
         container(switch_primary, size=MEASURING)
-        undo = container(drill_undo, timeout="5m")
-        with Steps(name="afterwards"):
-            # Run the undo step only after a failure, because a successful run leaves nothing to clean up.
-            call(drill_undo, undo, when=AFTER_FAILURE, values={"keep-ledger": "false"})
     return template

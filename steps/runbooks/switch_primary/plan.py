@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from steps.cluster.locks.cluster_lock import ClusterLock, locked_message
 from steps.cluster.restarts.election import MAX_CAUGHT_UP_QUEUE, choose_primary
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import BadParameters, Refused
@@ -66,39 +65,24 @@ class Choice:
         return self.old.id != self.new.id
 
 
-def refusals(topology: Topology, lock: ClusterLock | None, workflow: str, routers_ready: int | None) -> list[str]:
-    """Return all reasons to refuse a switch now. Each reason ends with a suggested action.
-
-    Args:
-        routers_ready: Number of ready Routers, or None if the run does not measure downtime.
-    """
-    reasons = []
-    primaries = [member for member in topology.members if member.role == "PRIMARY"]
+def group_refusals(topology: Topology) -> list[str]:
+    """Return the reason why the group cannot switch its primary now, if there is one."""
+    primaries = [member.pod or member.host for member in topology.members if member.role == "PRIMARY"]
     majority = topology.expected // 2 + 1
-    if lock is not None and lock.workflow != workflow:
-        reasons.append(locked_message(topology.cluster, lock))
     if len(primaries) > 1:
-        names = ", ".join(member.pod or member.host for member in primaries)
-        reasons.append(
-            f"the group is in multi-primary mode ({names} are primaries), so there is no primary to switch; run "
-            "set-topology with mode=single-primary first"
-        )
-    elif topology.primary is None:
-        unreachable = "; ".join(f"{pod}: {reason}" for pod, reason in topology.unreachable.items())
-        reasons.append(
-            f"there is no primary to switch from ({topology.summary()}{'; ' + unreachable if unreachable else ''}): "
-            "run check-cluster"
-        )
-    elif topology.online < majority:
-        reasons.append(
+        return [
+            f"the group is in multi-primary mode ({', '.join(primaries)} are primaries), so there is no primary to "
+            "switch; run set-topology with mode=single-primary first"
+        ]
+    if topology.primary is None:
+        details = [topology.summary(), *(f"{pod}: {reason}" for pod, reason in topology.unreachable.items())]
+        return [f"there is no primary to switch from ({'; '.join(details)}): run check-cluster"]
+    if topology.online < majority:
+        return [
             f"too few members are ONLINE ({topology.summary()}), expected at least {majority} of "
             f"{topology.expected}; run check-cluster and repair the other members first"
-        )
-    if routers_ready == 0:
-        reasons.append(
-            "no Router is ready, so downtime cannot be measured; check the Router pods, or set measure=false"
-        )
-    return reasons
+        ]
+    return []
 
 
 def choose(topology: Topology, candidates: Sequence[Candidate], to: str | None) -> Choice:
@@ -114,7 +98,7 @@ def choose(topology: Topology, candidates: Sequence[Candidate], to: str | None) 
         Refused: The requested member is not ONLINE, or no member is eligible.
     """
     old = topology.primary
-    assert old is not None  # `refusals` has already checked that there is a primary.
+    assert old is not None  # `group_refusals` has already checked that there is a primary.
     if to is not None and to == old.pod:
         return Choice(old, old, f"{to} is already the primary")
     chosen = _requested_candidate(topology, candidates, to) if to is not None else _best_candidate(candidates)

@@ -8,6 +8,8 @@ RUNBOOK = Declaration(
     limited=False,
     priority=REPAIR_PRIORITY,
     disruptions={"switch-primary": Disruption.SWITCH},
+    cluster_lock=True,
+    work_tables=True,
     dry_run=PREFLIGHT,
     webhook=("cluster", "to", "measure", "transaction-seconds", "timeout-seconds", "dry-run"),
 )

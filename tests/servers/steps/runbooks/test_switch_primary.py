@@ -27,6 +27,7 @@ from tests.help.cluster.group_cluster import servers as servers  # Imported as a
 from tests.help.cluster.group_kubelet import primary
 from tests.help.http_server import Quiet, serving
 from tests.help.mysql.group import Server
+from tests.help.runbooks.approval import ask_and_approve
 from tests.help.runbooks.switch import NO_APP, switch
 
 
@@ -134,9 +135,9 @@ def test_lock_release_is_retried_and_its_failure_fails_the_run(kube: Kube, monke
     monkeypatch.setattr(cluster_lock, "release", flaky_release)
     assert switch(new).new_primary == new and len(tries) == 2
     assert cluster_lock.read(kube.cluster("demo")) is None
-    monkeypatch.setattr("steps.runbooks.switch_primary.step.CLEANUP_TIMEOUT", 0.0)
+    monkeypatch.setattr("steps.orchestration.frame.change.RELEASE_SECONDS", 0.0)
     back = another(kube)
-    with pytest.raises(StepError, match="(?s)is the primary now.*API server is unavailable.*exit handler") as raised:
+    with pytest.raises(StepError, match="(?s)change is complete.*API server is unavailable.*exit handler") as raised:
         switch(back)
     assert raised.value.outputs.new_primary == back == primary(kube) and not isinstance(raised.value, Temporary)
     release(kube, "demo", "switch-1")
@@ -155,6 +156,33 @@ def test_switch_is_refused_if_another_workflow_holds_the_lock(kube: Kube) -> Non
     finally:
         cluster_lock.release(kube, "demo", "drill-1")
     assert primary(kube) == old
+
+
+def test_approval_covers_another_candidate_but_not_another_old_primary(kube, servers, monkeypatch):
+    old = primary(kube)
+    planned = ask_and_approve(kube, "demo", monkeypatch, switch)
+    assert f"from {old} to {planned.new_primary}" in planned.summary and primary(kube) == old
+    [other] = {"demo-0", "demo-1", "demo-2"} - {old, planned.new_primary}
+    run(servers[int(other[-1])], "SET GLOBAL group_replication_member_weight = 90")
+    try:
+        assert switch().new_primary == other
+    finally:
+        run(servers[int(other[-1])], "SET GLOBAL group_replication_member_weight = 50")
+    with pytest.raises(Refused, match=f"does not cover this: switch the primary from {other}"):
+        switch()
+    assert primary(kube) == other
+
+
+def test_failed_switch_reports_the_actual_primary(kube, monkeypatch):
+    def fail(*_, **__):
+        raise StepError("injected")
+
+    old = primary(kube)
+    monkeypatch.setattr("steps.runbooks.switch_primary.step.move_primary", fail)
+    with pytest.raises(StepError, match="injected") as raised:
+        switch()
+    assert raised.value.outputs.new_primary == old and "did not complete" in raised.value.outputs.summary
+    assert cluster_lock.read(kube.cluster("demo")) is None
 
 
 def test_rolling_restart_ignores_read_replicas(kube: Kube) -> None:

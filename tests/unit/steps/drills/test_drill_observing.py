@@ -110,5 +110,7 @@ def test_summary_counts_only_routers_that_were_checked(
     monkeypatch.setattr(switch_primary, "read_route", lambda *arguments: SimpleNamespace(server="u1", error=""))
     old, new = (Member(f"u{n}", f"h{n}", 3306, "ONLINE", "SECONDARY", "9.7.4", f"demo-{n}", "") for n in (0, 1))
     kube = cast(Kube, SimpleNamespace(routers=lambda cluster: [pod]))
-    run = switch_primary._Switch(kube, "demo", Credentials("root", "x"), "run", Choice(old, new, ""), 5, 5)
+    monkeypatch.setattr("steps.orchestration.frame.change.stop_on_sigterm", lambda: str)
+    run = switch_primary.SwitchPrimary(switch_primary.SwitchPrimaryOptions(namespace="x", cluster="demo", workflow="r"))
+    run.kube, run.credentials, run.choice = kube, Credentials("root", "x"), Choice(old, new, "")
     assert message in switch_primary.describe_routers(run._wait_for_routers())

@@ -8,8 +8,9 @@ import pytest
 
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.topology import Member, Topology, View
+from steps.compat.switch_primary import refusals
 from steps.core.errors import BadParameters, Refused
-from steps.runbooks.switch_primary.plan import Candidate, choose, refusals
+from steps.runbooks.switch_primary.plan import Candidate, choose
 
 SERVERS = tuple(
     Member(f"u{n}", f"h{n}", 3306, "ONLINE", "SECONDARY" if n else "PRIMARY", "9.7.4", f"demo-{n}", "1")
