@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from hera.workflows import Steps, WorkflowTemplate
+from hera.workflows import WorkflowTemplate
 
-from steps.orchestration.rollback.step import drill_undo
 from steps.runbooks.scale_cluster.step import scale_cluster
-from workflows.building.containers import call, container
-from workflows.building.overrides import AFTER_FAILURE
+from workflows.building.containers import container
 from workflows.building.pack import runbook, workflow_parameters
 
 DESCRIPTION = """\
@@ -20,19 +18,12 @@ active. `dry-run` only shows the plan.
 
 
 def build() -> WorkflowTemplate:
-    """Return the `scale-cluster` template. Its exit handler releases the cluster lock after a failure."""
     with runbook(
         "scale-cluster",
         title="Scale cluster",
         summary="Adds or removes servers and Routers, one at a time.",
         description=DESCRIPTION,
         parameters=workflow_parameters([scale_cluster]),
-        on_exit="afterwards",
     ) as template:
         container(scale_cluster)
-        undo = container(drill_undo, timeout="5m")
-        with Steps(name="afterwards"):
-            # Skip cleaning up the test-write table `tiphys.ledger`, because scaling does not write to it.
-            # Cleaning up `tiphys.ledger` would also mean waiting for a primary.
-            call(drill_undo, undo, when=AFTER_FAILURE, values={"keep-ledger": "true"})
     return template

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
@@ -32,8 +32,17 @@ def checked_annotation(pod_or_claim: str) -> str:
     return f"tiphys.dev/removed-{pod_or_claim.rpartition('-')[2]}"
 
 
-def check(snapshot: ClusterSnapshot, pods: Sequence[str], credentials: Credentials, delete_claims: bool) -> RemovedData:
-    """Compare the servers in `pods` with the group. One that does not respond is refused with `delete_claims`."""
+def check(
+    snapshot: ClusterSnapshot,
+    pods: Sequence[str],
+    credentials: Credentials,
+    delete_claims: bool,
+    sound: Collection[str] = (),
+) -> RemovedData:
+    """Compare the servers in `pods` with the group. One that does not respond is refused with `delete_claims`.
+
+    The binary logs of the secondaries in `sound` are not read, because they have just been compared with the primary's.
+    """
     topology, primary, result = snapshot.topology, snapshot.topology.primary, RemovedData()
     if not pods or not topology.quorum:  # The plan refuses a group without a quorum.
         return result
@@ -62,7 +71,8 @@ def check(snapshot: ClusterSnapshot, pods: Sequence[str], credentials: Credentia
                 f"{pod} has transactions that the group lacks ({errant[:300]}); save that data if you need it, then "
                 f"discard it by running rebuild-member with member={pod} and accept=errant-transactions"
             )
-    comparison = compare_members(Topology(topology.cluster, len(members), tuple(members.values())), credentials)
+    compared = tuple(member for pod, member in members.items() if pod not in sound)
+    comparison = compare_members(Topology(topology.cluster, len(compared), compared), credentials)
     if comparison.differences:
         result.refusals.append(f"{comparison.summary()}. To repair the cluster, {ADVICE}")
     return result

@@ -6,6 +6,7 @@ RUNBOOK = Declaration(
     name="scale-cluster",
     changes=("size",),
     disruptions={"scale-cluster": Disruption.RESTART},
+    cluster_lock=True,
     dry_run=PREFLIGHT,
     webhook=("cluster", "servers", "routers", "delete-claims", "dry-run", "timeout-seconds"),
 )

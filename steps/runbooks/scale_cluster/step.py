@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import os
 import secrets
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -14,16 +13,13 @@ import click
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import Credentials
-from steps.cluster import client
+from steps.cluster import options as shared
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.config import partial_revokes
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock
-from steps.cluster.locks.cluster_lock import locked_message
-from steps.cluster.locks.hold import hold_lock, interrupted_run
+from steps.cluster.locks.hold import interrupted_run
 from steps.cluster.operator.cloned_servers import ClonedServers
 from steps.cluster.operator.old_volumes import OldVolumes, claim_of
-from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.restarts.election import applier_queues, election_weights
 from steps.cluster.restarts.set_primary import move_primary
 from steps.cluster.restarts.soundness import unsound_members
@@ -31,16 +27,53 @@ from steps.cluster.spec import gitops
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.topology import Topology
 from steps.cluster.waiting import ClusterSnapshot, read_cluster, read_settled_cluster, wait_until
-from steps.core.declare import option, parameter, step, target_options
+from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import now
+from steps.core.report.text import DRY_RUN
+from steps.core.termination import fail_on_sigterm, refuse_if_stopped
+from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.scale_cluster import removal
-from steps.runbooks.scale_cluster.plan import Action, CurrentSize, Plan, describe, plan
+from steps.runbooks.scale_cluster.plan import Action, CurrentSize, describe, plan
+from steps.runbooks.scale_cluster.runbook import RUNBOOK
 
-NAME = "scale-cluster"
+NAME = RUNBOOK.name
 MEMBER_ACTIONS = ("add-server", "move-primary", "remove-server")
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScaleClusterOptions(TargetOptions):
+    workflow: str | None = option_field(
+        type=OBJECT_NAME,
+        default=None,
+        help="Name of the workflow, which owns the cluster lock. If empty, $TIPHYS_WORKFLOW is used, or else a "
+        "generated name.",
+    )
+    servers: int | None = option_field(
+        type=click.IntRange(1, 9),
+        default=None,
+        help="New number of MySQL servers. If empty, the number is not changed.",
+    )
+    routers: int | None = option_field(
+        type=click.IntRange(0, 9), default=None, help="New number of Routers. If empty, the number is not changed."
+    )
+    delete_claims: bool = option_field(
+        type=click.BOOL,
+        default=False,
+        help="Delete the volumes of the servers that are no longer needed, with their data. Otherwise they are kept.",
+    )
+    allow_outage: bool = option_field(
+        type=click.BOOL,
+        default=False,
+        help="Allow removing servers while some members are not ONLINE, or removing the last Router. The quorum "
+        "is always kept.",
+    )
+    dry_run: bool = option_field(shared.dry_run)
+    timeout_seconds: int = option_field(
+        type=click.IntRange(10, 7200), default=900, help="Seconds to wait for each server that is added or removed."
+    )
 
 
 @dataclass(frozen=True)
@@ -54,101 +87,162 @@ class ScaleClusterOutputs:
     git_change: str = parameter(gitops.OUTPUT_HELP, is_global=True, default="")
 
 
-@step(NAME)
-@target_options
-@option(
-    "--workflow",
-    type=OBJECT_NAME,
-    default=None,
-    help="Name of the workflow, which owns the cluster lock. If empty, $TIPHYS_WORKFLOW is used, or else a generated "
-    "name.",
-)
-@option(
-    "--servers",
-    type=click.IntRange(1, 9),
-    default=None,
-    help="New number of MySQL servers. If empty, the number is not changed.",
-)
-@option(
-    "--routers",
-    type=click.IntRange(0, 9),
-    default=None,
-    help="New number of Routers. If empty, the number is not changed.",
-)
-@option(
-    "--delete-claims",
-    type=click.BOOL,
-    default=False,
-    help="Delete the volumes of the servers that are no longer needed, with their data. Otherwise they are kept.",
-)
-@option(
-    "--allow-outage",
-    type=click.BOOL,
-    default=False,
-    help="Allow removing servers while some members are not ONLINE, or removing the last Router. The quorum "
-    "is always kept.",
-)
-@dry_run_option
-@option(
-    "--timeout-seconds",
-    type=click.IntRange(10, 7200),
-    default=900,
-    help="Seconds to wait for each server that is added or removed.",
-)
-def scale_cluster(
-    namespace: str,
-    cluster: str,
-    servers: int | None,
-    routers: int | None,
-    delete_claims: bool,
-    allow_outage: bool,
-    dry_run: bool,
-    timeout_seconds: int,
-    workflow: str | None = None,
-) -> ScaleClusterOutputs:
+class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs]):
+    declaration = RUNBOOK
+    git_change = ""
+
+    def __init__(self, options: ScaleClusterOptions) -> None:
+        super().__init__(options)
+        workflow = options.workflow or os.environ.get("TIPHYS_WORKFLOW")
+        self.can_resume = bool(workflow)
+        self.workflow = workflow or f"{NAME}-{secrets.token_hex(4)}"
+
+    def lock_refusals(self) -> list[str]:
+        """Also refuse another runbook's lock in this workflow, because releasing it would lose its rollback state."""
+        lock = cluster_lock.read(self.resource)
+        if lock is None or interrupted_run(self.resource, self.workflow, NAME):
+            return []
+        return [cluster_lock.locked_message(self.cluster, lock)]
+
+    def plan(self) -> Plan:
+        options = self.options
+        servers, routers = options.servers, options.routers
+        if servers is None and routers is None:
+            raise BadParameters("Specify servers, routers or both.")
+        current = self._current_size(self.snapshot, servers)
+        self.scaling = plan(
+            current, servers, routers, allow_outage=options.allow_outage, delete_claims=options.delete_claims
+        )
+        actions = self.scaling.actions
+        refusals = self._refusals(current)
+        all_refusals = refusals + self.lock_refusals()
+        log("plan-made", cluster=self.cluster, plan=[str(action) for action in actions], refusals=all_refusals)
+        if not all_refusals:
+            self.git_change = gitops.announce(self.resource, _spec_change(current, servers, routers))
+        return Plan(
+            refusals=refusals,
+            warnings=self.scaling.warnings,
+            # The new primary depends on the applier queues, so an approval does not fix it.
+            scope=["switch the primary" if action.kind == "move-primary" else str(action) for action in actions],
+            text=describe(self.scaling, dry_run=True).removeprefix(f"{DRY_RUN} "),
+            seconds=600 + options.timeout_seconds * len(actions),
+        )
+
+    def apply(self) -> None:
+        actions = self.scaling.actions
+        try:
+            with fail_on_sigterm():  # The waits do not check `stop_reason`.
+                refuse_if_stopped(self.stop_reason)
+                for number, action in enumerate(actions, start=1):
+                    log("action-started", number=number, of=len(actions), what=str(action))
+                    if action.kind == "remove-server":
+                        self._secure_data(action)
+                        self._check_again(action)
+                    apply_action(self.kube, self.cluster, self.credentials, action, self.options.timeout_seconds)
+        except BaseException:
+            if not self.can_resume:
+                cluster_lock.try_to_release(self.kube, self.cluster, self.workflow)
+            raise
+
+    def verify(self) -> None:
+        """Do nothing, because `apply_action` waits until the cluster shows the result of each action."""
+
+    def outputs(self, summary: str) -> ScaleClusterOutputs:
+        before = self.snapshot
+        after = before if summary else read_cluster(self.kube, self.cluster, self.credentials)
+        return ScaleClusterOutputs(
+            servers_before=before.cluster.server_count,
+            servers_after=after.cluster.server_count,
+            routers_before=before.cluster.router_count,
+            routers_after=after.cluster.router_count,
+            primary=after.topology.primary.pod if after.topology.primary else "",
+            plan=summary or describe(self.scaling, dry_run=False),
+            git_change=self.git_change,
+        )
+
+    def _current_size(self, snapshot: ClusterSnapshot, servers: int | None) -> CurrentSize:
+        """Return the input for a plan. It includes the data for an election if the primary is to be removed."""
+        cluster, topology = snapshot.cluster, snapshot.topology
+        claims, records = _claim_uids(self.kube), cluster.annotations
+        current = CurrentSize(
+            servers=cluster.server_count,
+            routers=cluster.router_count,
+            topology=topology,
+            claims=list(claims),
+            unchecked=[name for name, uid in claims.items() if records.get(removal.checked_annotation(name)) != uid],
+            namespace=self.options.namespace,
+        )
+        removed = [pod_name(self.cluster, ordinal) for ordinal in range(servers or current.servers, current.servers)]
+        if topology.primary is None or topology.primary.pod not in removed:
+            return current
+        return replace(
+            current,
+            weights=election_weights(topology, self.credentials),
+            queued=applier_queues(topology.primary, self.credentials),
+            unsound=unsound_members(topology, self.credentials),
+        )
+
+    def _refusals(self, current: CurrentSize) -> list[str]:
+        snapshot, actions = self.snapshot, self.scaling.actions
+        kinds = {action.kind for action in actions}
+        refusals, sound = [], []
+        if "move-primary" in kinds:
+            refusals += snapshot.cluster_set.switch_refusals(self.cluster)
+            sound = [member.pod for member in snapshot.topology.secondaries if member.pod not in current.unsound]
+        if kinds.intersection(MEMBER_ACTIONS):
+            refusals += snapshot.pending.reasons()
+        removed = [action.pod for action in actions if action.kind == "remove-server"]
+        data = removal.check(snapshot, removed, self.credentials, self.options.delete_claims, sound)
+        return [*refusals, *self.scaling.refusals, *data.refusals]
+
+    def _secure_data(self, action: Action) -> None:
+        """Wait until the other members have applied the transactions of the server to remove, and record the result.
+
+        The record allows a retry or a later run to delete the server's claim.
+        """
+        kube, cluster, credentials = self.kube, self.cluster, self.credentials
+        pod, delete_claims = action.pod, self.options.delete_claims
+        data = removal.check(read_settled_cluster(kube, cluster, credentials), [pod], credentials, delete_claims)
+        if data.refusals or (delete_claims and pod not in data.held):
+            reasons = "; ".join(data.refusals) or "the group has lost its quorum; run check-cluster"
+            raise Refused(f"{cluster}: stopped before the action '{action}': {reasons}.")
+        uid = None
+        if pod in data.held:
+            wait_until(
+                kube,
+                cluster,
+                credentials,
+                lambda snapshot: removal.lagging(snapshot.topology, pod, data.held[pod], credentials),
+                what=f"{cluster}: the other members have the data of {pod}",
+                deadline=now() + self.options.timeout_seconds,
+                advice=f"{pod} was not removed. Run check-cluster, and run {NAME} again when the members have caught "
+                "up.",
+            )
+            uid = _claim_uids(kube).get(claim_of(pod))
+        kube.annotate(CLUSTERS, cluster, {removal.checked_annotation(pod): uid})
+
+    def _check_again(self, action: Action) -> None:
+        """Repeat the safety checks before a server is removed, because the group may have changed since planning."""
+        snapshot = read_settled_cluster(self.kube, self.cluster, self.credentials)
+        current = self._current_size(snapshot, action.count)
+        new_plan = plan(current, action.count, None, allow_outage=self.options.allow_outage)
+        if refusals := [*snapshot.pending.reasons(), *new_plan.refusals]:
+            raise Refused(f"{self.cluster}: stopped before the action '{action}': {'; '.join(refusals)}.")
+        for new_action in new_plan.actions:
+            # If a failover promoted the server that is about to be removed, switch the primary first.
+            if new_action.kind == "move-primary":
+                move_primary(self.kube, self.cluster, new_action.pod, self.credentials)
+
+
+@step(NAME, "change")
+def scale_cluster(options: ScaleClusterOptions) -> ScaleClusterOutputs:
     """Change the number of servers and Routers of a cluster.
 
     Servers are added or removed one at a time. A new server must be ONLINE, and a removed one must have left the group,
     before the next change. If the primary is to be removed, another member becomes the primary first. Changes that
     would break the quorum are refused.
     """
-    if servers is None and routers is None:
-        raise BadParameters("Specify servers, routers or both.")
-    workflow = workflow or os.environ.get("TIPHYS_WORKFLOW", "")
-    kube = client.connect(namespace)
-    credentials = root_credentials(kube, kube.cluster(cluster))
-    before = read_settled_cluster(kube, cluster, credentials)
-    current = _with_election_inputs(_current(kube, before), credentials, servers)
-    scale_plan = plan(current, servers, routers, allow_outage=allow_outage, delete_claims=delete_claims)
-    if any(action.kind in MEMBER_ACTIONS for action in scale_plan.actions):
-        scale_plan = replace(scale_plan, refusals=(*before.pending.reasons(), *scale_plan.refusals))
-    if any(action.kind == "move-primary" for action in scale_plan.actions):
-        scale_plan = replace(scale_plan, refusals=(*before.cluster_set.switch_refusals(cluster), *scale_plan.refusals))
-    removed = [action.pod for action in scale_plan.actions if action.kind == "remove-server"]
-    data = removal.check(before, removed, credentials, delete_claims)
-    scale_plan = replace(scale_plan, refusals=(*scale_plan.refusals, *data.refusals))
-    lock = cluster_lock.read(before.cluster)
-    # Refuse if a different runbook holds the cluster lock, even if that runbook runs in this workflow.
-    # Taking over another runbook's lock and releasing it would discard the rollback state stored in the lock.
-    if lock is not None and interrupted_run(before.cluster, workflow, NAME) is None:
-        scale_plan = replace(scale_plan, refusals=(locked_message(cluster, lock), *scale_plan.refusals))
-    _log_plan(scale_plan, cluster)
-    if scale_plan.refusals:
-        raise Refused.because(
-            scale_plan.refusals, _outputs(kube, before, before, scale_plan, dry_run) if dry_run else None
-        )
-    git_change = gitops.announce(before.cluster, _spec_change(current, servers, routers))
-    if dry_run:
-        return replace(_outputs(kube, before, before, scale_plan, dry_run), git_change=git_change)
-    with _locked(kube, cluster, workflow, expires_after=600 + timeout_seconds * len(scale_plan.actions)):
-        for number, action in enumerate(scale_plan.actions, start=1):
-            log("action-started", number=number, of=len(scale_plan.actions), what=str(action))
-            if action.kind == "remove-server":
-                _secure_data(kube, cluster, credentials, action, delete_claims, timeout_seconds)
-                _check_again(kube, cluster, credentials, action, allow_outage)
-            apply_action(kube, cluster, credentials, action, timeout_seconds)
-    after = read_cluster(kube, cluster, credentials)
-    return replace(_outputs(kube, before, after, scale_plan, dry_run), git_change=git_change)
+    return ScaleCluster(options).run()
 
 
 def _spec_change(current: CurrentSize, servers: int | None, routers: int | None) -> dict[str, Any]:
@@ -160,70 +254,8 @@ def _spec_change(current: CurrentSize, servers: int | None, routers: int | None)
     return spec
 
 
-@contextmanager
-def _locked(kube: Kube, cluster: str, workflow: str, *, expires_after: float) -> Iterator[None]:
-    """Hold the cluster lock during the block. Outside a workflow, a name is generated for the lock's owner."""
-    owner = workflow or f"{NAME}-{secrets.token_hex(4)}"
-    try:
-        with hold_lock(kube, cluster, owner, NAME, expires_after=expires_after):
-            yield
-    except BaseException:
-        # Outside a workflow, release the lock now, because the run cannot be resumed and has nothing to roll back.
-        if not workflow:
-            cluster_lock.try_to_release(kube, cluster, owner)
-        raise
-
-
-def _outputs(
-    kube: Kube, before: ClusterSnapshot, after: ClusterSnapshot, scale_plan: Plan, dry_run: bool
-) -> ScaleClusterOutputs:
-    current, result = _current(kube, before), _current(kube, after)
-    return ScaleClusterOutputs(
-        servers_before=current.servers,
-        servers_after=result.servers,
-        routers_before=current.routers,
-        routers_after=result.routers,
-        primary=after.topology.primary.pod if after.topology.primary else "",
-        plan=describe(scale_plan, dry_run=dry_run),
-    )
-
-
-def _current(kube: Kube, snapshot: ClusterSnapshot) -> CurrentSize:
-    claims = _claim_uids(kube)
-    annotations = snapshot.cluster.annotations
-    return CurrentSize(
-        servers=snapshot.cluster.server_count,
-        routers=snapshot.cluster.router_count,
-        topology=snapshot.topology,
-        claims=list(claims),
-        unchecked=[name for name, uid in claims.items() if annotations.get(removal.checked_annotation(name)) != uid],
-        namespace=kube.namespace,
-    )
-
-
 def _claim_uids(kube: Kube) -> dict[str, str]:
     return {name_of(claim): str(claim["metadata"]["uid"]) for claim in kube.all("persistentvolumeclaims")}
-
-
-def _with_election_inputs(current: CurrentSize, credentials: Credentials, servers: int | None) -> CurrentSize:
-    """Return `current`, with weights, applier queues and unsound members added if the primary is to be removed.
-
-    The primary is removed if its pod is not among the first `servers` pods.
-    """
-    topology = current.topology
-    if servers is None or topology.primary is None:
-        return current
-    if topology.primary.pod not in [pod_name(topology.cluster, ordinal) for ordinal in range(servers, current.servers)]:
-        return current
-    weights = election_weights(topology, credentials)
-    unsound = unsound_members(topology, credentials)
-    return replace(current, weights=weights, queued=applier_queues(topology.primary, credentials), unsound=unsound)
-
-
-def _log_plan(scale_plan: Plan, cluster: str) -> None:
-    for warning in scale_plan.warnings:
-        log("warning-given", message=warning)
-    log("plan-made", cluster=cluster, plan=[str(action) for action in scale_plan.actions], refusals=scale_plan.refusals)
 
 
 def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Action, timeout: float) -> None:
@@ -299,45 +331,6 @@ def _copy_partial_revokes(topology: Topology, pod: str, credentials: Credentials
         partial_revokes.enable(added.address, credentials)
 
 
-def _check_again(kube: Kube, cluster: str, credentials: Credentials, action: Action, allow_outage: bool) -> None:
-    """Repeat the safety checks before a server is removed, because the group may have changed since planning."""
-    snapshot = read_settled_cluster(kube, cluster, credentials)
-    current = _with_election_inputs(_current(kube, snapshot), credentials, action.count)
-    new_plan = plan(current, action.count, None, allow_outage=allow_outage)
-    if refusals := [*snapshot.pending.reasons(), *new_plan.refusals]:
-        raise Refused(f"{cluster}: stopped before the action '{action}': {'; '.join(refusals)}.")
-    for new_action in new_plan.actions:
-        # If a failover promoted the server that is about to be removed, switch the primary first.
-        if new_action.kind == "move-primary":
-            move_primary(kube, cluster, new_action.pod, credentials)
-
-
-def _secure_data(
-    kube: Kube, cluster: str, credentials: Credentials, action: Action, delete_claims: bool, timeout: float
-) -> None:
-    """Wait until the other members have applied the transactions of the server to remove, and record the result.
-
-    The record allows a retry or a later run to delete the server's claim.
-    """
-    pod, uid = action.pod, None
-    data = removal.check(read_settled_cluster(kube, cluster, credentials), [pod], credentials, delete_claims)
-    if data.refusals or (delete_claims and pod not in data.held):
-        reasons = "; ".join(data.refusals) or "the group has lost its quorum; run check-cluster"
-        raise Refused(f"{cluster}: stopped before the action '{action}': {reasons}.")
-    if pod in data.held:
-        wait_until(
-            kube,
-            cluster,
-            credentials,
-            lambda snapshot: removal.lagging(snapshot.topology, pod, data.held[pod], credentials),
-            what=f"{cluster}: the other members have the data of {pod}",
-            deadline=now() + timeout,
-            advice=f"{pod} was not removed. Run check-cluster, and run {NAME} again when the members have caught up.",
-        )
-        uid = _claim_uids(kube).get(claim_of(pod))
-    kube.annotate(CLUSTERS, cluster, {removal.checked_annotation(pod): uid})
-
-
 def _routers_unmet(snapshot: ClusterSnapshot, count: int) -> str:
     if len(snapshot.routers) == count and snapshot.ready_routers == count:
         return ""
@@ -361,5 +354,4 @@ def _removal_unmet(snapshot: ClusterSnapshot, pod: str, expected: int) -> str:
 
 
 def _claim_unmet(kube: Kube, claim: str) -> str:
-    exists = any(name_of(item) == claim for item in kube.all("persistentvolumeclaims"))
-    return f"claim {claim} still exists; check whether a pod uses it" if exists else ""
+    return f"claim {claim} still exists; check whether a pod uses it" if claim in _claim_uids(kube) else ""

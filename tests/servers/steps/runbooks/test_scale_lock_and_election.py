@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import signal
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
 from steps.clients.mysql.connection import close, query
+from steps.cluster import divergence
 from steps.cluster.client import Kube
 from steps.cluster.group_mode.switch import choose
 from steps.cluster.locks import cluster_lock, journal
@@ -26,6 +28,7 @@ from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytes
 from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
 from tests.help.cluster.group_cluster import servers as servers  # Imported as a pytest fixture.
 from tests.help.mysql.group import ROOT, Server
+from tests.help.runbooks.approval import ask_and_approve
 from tests.help.runbooks.switch import switch
 from workflows.scale_cluster import build
 
@@ -113,6 +116,19 @@ def test_lock_of_another_runbook_in_the_same_workflow_is_left_intact(kube: Kube)
         assert cluster_lock.read(kube.cluster("demo")) == held.lock
 
 
+def test_sigterm_ends_the_step_before_its_next_action(kube, monkeypatch):
+    actions = []
+
+    def stop(*arguments):
+        actions.append(arguments[3].pod)
+        signal.raise_signal(signal.SIGTERM)
+
+    monkeypatch.setattr(scale_step, "apply_action", stop)
+    with pytest.raises(SystemExit, match="143"):
+        scale(5)
+    assert actions == ["demo-3"] and holder(kube) is None
+
+
 def set_weight(server: Server, weight: int) -> None:
     connection = server.connect()
     query(connection, f"SET GLOBAL group_replication_member_weight = {weight}")
@@ -130,6 +146,28 @@ def heaviest(kube: Kube, servers: list[Server]) -> Iterator[str]:
 
 def test_scale_cluster_prefers_the_highest_weight(heaviest: str) -> None:
     assert f"make {heaviest} the primary" in scale(2, dry_run=True).plan
+
+
+def test_each_secondary_is_compared_once_if_the_primary_is_removed(servers, heaviest, monkeypatch):
+    read, addresses = divergence.read_recent_commits, []
+    monkeypatch.setattr(divergence, "read_recent_commits", lambda *given: addresses.append(given[0]) or read(*given))
+    scale(2, dry_run=True)
+    assert [addresses.count(server.address) for server in servers[:2]] == [1, 1]
+
+
+def test_approval_covers_another_new_primary_but_not_an_added_switch(kube, servers, heaviest, monkeypatch):
+    actions = []
+    monkeypatch.setattr(scale_step, "apply_action", lambda *given: actions.append(str(given[3])))
+    assert f"make {heaviest} the primary" in ask_and_approve(kube, "demo", monkeypatch, lambda: scale(2)).plan
+    assert actions == []
+    set_weight(servers[1], 10)
+    scale(2)
+    assert actions == ["make demo-0 the primary", "remove server demo-2 (2 left)"]
+
+    ask_and_approve(kube, "demo", monkeypatch, lambda: scale(2))
+    move_primary(kube, "demo", "demo-2", ROOT)
+    with pytest.raises(Refused, match="does not cover this: switch the primary"):
+        scale(2)
 
 
 def test_switch_primary_prefers_the_highest_weight(heaviest: str) -> None:
