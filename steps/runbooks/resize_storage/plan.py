@@ -54,6 +54,13 @@ class Plan:
             actions.append("wait for the file systems, and restart a server only if its file system needs that")
         return actions
 
+    def scope(self) -> list[str]:
+        """Return the phrases that an approval covers. They omit the current sizes, which Kubernetes may be changing."""
+        scope = [f"expand {claim.name} and restart its server if needed" for claim in self.expand]
+        if self.is_missing or self.changes_spec or (self.template and not self.postponed):
+            scope.append("change the StatefulSet and the spec")
+        return scope
+
     def describe(self) -> str:
         """Format the result of a dry run for a terminal."""
         if self.refusals:

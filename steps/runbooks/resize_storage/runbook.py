@@ -11,6 +11,7 @@ RUNBOOK = Declaration(
     changes=("size",),
     disruptions={"resize-storage": Disruption.RESTART},
     rollback="steps.runbooks.resize_storage.stateful_set:finish_interrupted",
+    cluster_lock=True,
     dry_run=PREFLIGHT,
     account="tiphys-resizes",
 )

@@ -16,11 +16,13 @@ from steps.cluster.locks import cluster_lock
 from steps.cluster.operator.data_volumes import size_in_spec, size_request, spec_with_size
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Refused, StepError, TimedOut
+from steps.orchestration.frame import change
 from steps.orchestration.rollback.step import roll_back
 from steps.runbooks.resize_storage import growth, step
 from steps.runbooks.resize_storage.sizes import plain_size
 from steps.runbooks.resize_storage.stateful_set import saved_name, template_size
 from tests.help.killing import Killed
+from tests.help.runbooks.approval import ask_and_approve
 from tests.help.waiting import eventually
 from tests.help.workflows.roles import may
 from tiphys.local.api.client import Kube as LocalKube
@@ -42,7 +44,7 @@ def kube(api):
         subprocess.Popen(command, stderr=subprocess.DEVNULL) as controllers,
     ):
         try:
-            patch.setattr(step, "stop_on_sigterm", lambda: lambda: "")
+            patch.setattr(change, "stop_on_sigterm", lambda: lambda: "")
             patch.setattr(growth, "INTERVAL", 0.05)
             connected.create("configmaps", {"metadata": {"name": "tiphys-drills"}})
             yield connected
@@ -138,6 +140,25 @@ def test_resize_changes_only_the_sizes_and_needs_only_its_role(kube, monkeypatch
     assert servers.pods() == pods and servers.sizes() == ("20Gi", "20Gi") and servers.lock() is None
     servers.resize()
     assert servers.stateful_set()["metadata"]["uid"] == new["metadata"]["uid"]
+
+
+def test_approval_covers_a_grown_claim_but_not_another_claim(kube, monkeypatch):
+    servers = Servers(kube)
+    assert (
+        f"expand datadir-{servers.name}-0 from 5Gi"
+        in ask_and_approve(kube, servers.name, monkeypatch, servers.resize).summary
+    )
+    assert servers.sizes() == ("5Gi", "5Gi")
+    kube.patch("persistentvolumeclaims", f"datadir-{servers.name}-0", {"spec": size_request("10Gi")})
+    eventually(lambda: servers.capacities()[0] == "10Gi")
+    servers.resize()
+
+    ask_and_approve(kube, servers.name, monkeypatch, lambda: servers.resize("30Gi"))
+    kube.patch_cluster(servers.name, {"spec": {"instances": 4}})
+    kube.patch("statefulsets", servers.name, {"spec": {"replicas": 4}})
+    eventually(lambda: servers.capacities() == ["20Gi"] * 4)
+    with pytest.raises(Refused, match=f"does not cover this: expand datadir-{servers.name}-3 "):
+        servers.resize("30Gi")
 
 
 def test_shrinking_is_refused(kube):
