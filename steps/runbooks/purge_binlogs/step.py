@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -10,23 +11,45 @@ import click
 
 from steps.backups.purging.plan import ACCEPTABLE, MemberPlan
 from steps.backups.purging.survey import Survey, survey
-from steps.cluster import client
+from steps.cluster import options as shared
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.health.storage import resize_command
-from steps.cluster.options import accepted_findings, finding_names
-from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.policy.declared import with_declared
 from steps.core import polling
-from steps.core.declare import option, parameter, step, target_options
+from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.parameters.spelling import duration_seconds
-from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, counted, format_bytes, wrapped
+from steps.core.report.text import counted, format_bytes, wrapped
+from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.purge_binlogs.purge import Purge
+from steps.runbooks.purge_binlogs.runbook import RUNBOOK
 
 KEEP = Text("a duration such as 24h, 90m or 0", "0-9smhd", 12, first="0-9", form="duration")
+
+
+@dataclass(frozen=True, kw_only=True)
+class PurgeBinlogsOptions(TargetOptions):
+    keep: str = option_field(
+        type=KEEP,
+        default="24h",
+        help="Keep files that were written within this time, such as 24h, 90m or 0, for readers that Tiphys does not "
+        "know.",
+    )
+    accept: str | None = option_field(
+        type=shared.finding_names(),
+        default=None,
+        help="Readers to ignore, separated by commas. unreachable: members and read replicas that do not respond, "
+        "which may then need a rebuild. cluster-set: the replica clusters of a ClusterSet.",
+    )
+    timeout_seconds: int = option_field(
+        type=click.IntRange(1, 86400),
+        default=180,
+        help="Time in seconds to wait for a backup lock, a file that is in use, or a write that found the disk full.",
+    )
+    dry_run: bool = option_field(shared.dry_run)
 
 
 @dataclass(frozen=True)
@@ -36,60 +59,68 @@ class PurgeBinlogsOutputs:
     freed_bytes: int = parameter("Total size of the purged files on all members.", is_global=True, default=0)
 
 
-@step("purge-binlogs")
-@target_options
-@option(
-    "--keep",
-    type=KEEP,
-    default="24h",
-    help="Keep files that were written within this time, such as 24h, 90m or 0, for readers that Tiphys does not know.",
-)
-@option(
-    "--accept",
-    type=finding_names(),
-    default=None,
-    help="Readers to ignore, separated by commas. unreachable: members and read replicas that do not respond, which "
-    "may then need a rebuild. cluster-set: the replica clusters of a ClusterSet.",
-)
-@option(
-    "--timeout-seconds",
-    type=click.IntRange(1, 86400),
-    default=180,
-    help="Time in seconds to wait for a backup lock, a file that is in use, or a write that found the disk full.",
-)
-@dry_run_option
-def purge_binlogs(
-    namespace: str, cluster: str, keep: str, accept: str | None, timeout_seconds: int, dry_run: bool
-) -> PurgeBinlogsOutputs:
+class PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs]):
+    declaration = RUNBOOK
+
+    def plan(self) -> Plan:
+        self.accepted = shared.accepted_findings(self.options.accept, ACCEPTABLE)
+        self.keep_seconds = duration_seconds(self.options.keep) or 0
+        self.state = state = survey_cluster(self.kube, self.cluster)
+        if refusal := _refusal(state):
+            return Plan(refusals=[refusal])
+        self.plans = state.plans(self.keep_seconds, self.accepted)
+        self.text = "\n".join(describe(state, self.plans, self.accepted))
+        log("plan-made", plan=self.text, dry_run=self.dry_run)
+        scope = [f"purge files on {member.pod}" for member in state.members]
+        scope += [f"purge what {reader.name} may need" for reader in state.readers if reader.accept in self.accepted]
+        return Plan(scope=scope, may_grow="the number of files")
+
+    def describe(self, plan: Plan, heading: str) -> str:
+        return f"{heading}\n{self.text}"
+
+    def refusal(self, plan: Plan, outputs: object) -> StepError:
+        """Return the error, whose output `plan` has the reason even if the run is not dry."""
+        return Refused.because(plan.refusals, self.outputs(self.describe_refusal(plan)))
+
+    def apply(self) -> None:
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)  # The purge can stop at any point, and a retry plans again.
+        self.purges = {
+            member.pod: Purge(member, member.volume, member.listing)
+            for member in self.state.members
+            if member.volume and member.listing and member.files
+        }
+        deadline = polling.now() + self.options.timeout_seconds
+        _purge_all(self.purges, self.plans, deadline, may_rotate=True)
+        if any(plan.rotate for plan in self.plans.values()):
+            # The files that were just closed may go too, if the readers have their transactions by now.
+            self.plans |= survey_cluster(self.kube, self.cluster).plans(self.keep_seconds, self.accepted)
+            unblocked = {pod: purge for pod, purge in self.purges.items() if not purge.obstacle}
+            _purge_all(unblocked, self.plans, deadline, may_rotate=False)
+
+    def verify(self) -> None:
+        responding = [member for member in self.state.members if member.executed is not None]
+        problems = [f"{member.pod}: {member.error}" for member in responding if member.error]
+        for pod, purge in self.purges.items():
+            if purge.obstacle:
+                problems.append(f"{pod}: {purge.obstacle.rstrip('.')}")
+            if purge.is_full:
+                command = resize_command(self.cluster, purge.listing.disk_bytes)
+                problems.append(f"The disk of {pod} is still full. See the plan for what was kept, or run `{command}`")
+        if problems:
+            raise StepError(f"The purge is incomplete. {'. '.join(problems)}.")
+
+    def outputs(self, summary: str) -> PurgeBinlogsOutputs:
+        if summary:
+            return PurgeBinlogsOutputs(plan=summary)
+        lines = [line for pod, purge in self.purges.items() for line in _result(purge, self.plans[pod])]
+        freed_bytes = sum(purge.bytes_purged for purge in self.purges.values())
+        return PurgeBinlogsOutputs(self.text, "\n".join(lines), freed_bytes)
+
+
+@step(RUNBOOK.name, "change")
+def purge_binlogs(options: PurgeBinlogsOptions) -> PurgeBinlogsOutputs:
     """Purge the binary log files that the archive and all servers already have, and that are older than `keep`."""
-    accepted = accepted_findings(accept, ACCEPTABLE)
-    keep_seconds = duration_seconds(keep) or 0
-    kube = client.connect(namespace)
-    state = _checked_survey(kube, cluster, dry_run)
-    plans = state.plans(keep_seconds, accepted)
-    plan = "\n".join([*([DRY_RUN] if dry_run else []), *describe(state, plans, accepted)])
-    log("plan-made", plan=plan, dry_run=dry_run)
-    if dry_run:
-        return PurgeBinlogsOutputs(plan)
-
-    purges = {
-        member.pod: Purge(member, member.volume, member.listing)
-        for member in state.members
-        if member.volume and member.listing and member.files
-    }
-    deadline = polling.now() + timeout_seconds
-    _purge_all(purges, plans, deadline, may_rotate=True)
-    if any(plan.rotate for plan in plans.values()):
-        # The files that were just closed may go too, if the readers have their transactions by now.
-        plans |= survey_cluster(kube, cluster).plans(keep_seconds, accepted)
-        unblocked = {pod: purge for pod, purge in purges.items() if not purge.obstacle}
-        _purge_all(unblocked, plans, deadline, may_rotate=False)
-
-    summary = [line for pod, purge in purges.items() for line in _result(purge, plans[pod])]
-    outputs = PurgeBinlogsOutputs(plan, "\n".join(summary), sum(purge.bytes_purged for purge in purges.values()))
-    if problems := _problems(cluster, state, purges):
-        raise StepError(f"The purge is incomplete. {'. '.join(problems)}.", outputs)
-    return outputs
+    return PurgeBinlogs(options).run()
 
 
 def survey_cluster(kube: Kube, cluster: str) -> Survey:
@@ -98,19 +129,16 @@ def survey_cluster(kube: Kube, cluster: str) -> Survey:
     return survey(kube, resource, root_credentials(kube, resource))
 
 
-def _checked_survey(kube: Kube, cluster: str, dry_run: bool) -> Survey:
-    state = survey_cluster(kube, cluster)
+def _refusal(state: Survey) -> str:
     if state.archive_error:
-        reason = (
+        return (
             f"archiving is on, but the archive cannot be read ({state.archive_error}). Restore access to it, or run "
             "resize-storage. If you can do without the unarchived transactions, turn archiving off first"
         )
-    elif not any(member.files for member in state.members):
+    if not any(member.files for member in state.members):
         errors = "; ".join(f"{member.pod}: {member.error}" for member in state.members)
-        reason = f"no member's binary log can be read ({errors}). If a full disk stops the servers, run resize-storage"
-    else:
-        return state
-    raise Refused.because([reason], PurgeBinlogsOutputs(f"{DRY_RUN_REFUSED if dry_run else 'refused:'} {reason}"))
+        return f"no member's binary log can be read ({errors}). If a full disk stops the servers, run resize-storage"
+    return ""
 
 
 def _purge_all(purges: Mapping[str, Purge], plans: Mapping[str, MemberPlan], deadline: float, may_rotate: bool) -> None:
@@ -150,15 +178,3 @@ def _result(purge: Purge, plan: MemberPlan) -> list[str]:
         f"free space went from {format_bytes(before.free_bytes)} to {format_bytes(purge.listing.free_bytes)}",
         *wrapped(f"kept {format_bytes(hold.size)}: {hold.reason}", "  ", indent=4),
     ]
-
-
-def _problems(cluster: str, state: Survey, purges: Mapping[str, Purge]) -> list[str]:
-    responding = [member for member in state.members if member.executed is not None]
-    problems = [f"{member.pod}: {member.error}" for member in responding if member.error]
-    for pod, purge in purges.items():
-        if purge.obstacle:
-            problems.append(f"{pod}: {purge.obstacle.rstrip('.')}")
-        if purge.is_full:
-            command = resize_command(cluster, purge.listing.disk_bytes)
-            problems.append(f"The disk of {pod} is still full. See the plan for what was kept, or run `{command}`")
-    return problems

@@ -20,6 +20,7 @@ from tests.help.backups.binlogs import Archived
 from tests.help.backups.purge import execute_here, make_members, names, purge, write_files
 from tests.help.cluster.group_cluster import run
 from tests.help.mysql.group import GROUP, ROOT
+from tests.help.runbooks.approval import ask_and_approve
 from tests.help.waiting import eventually
 
 
@@ -76,6 +77,17 @@ def test_absent_server_keeps_everything_until_that_is_accepted(group, kube, spec
     held = purge()
     assert held.freed_bytes == 0 and f"{absent} does not respond" in held.plan and "accept=unreachable" in held.plan
     assert f"accepted: {absent}" in purge(accept="unreachable").plan and len(names(group[0])) == 1
+
+
+def test_approval_covers_more_files_but_not_another_ignored_reader(group, kube, monkeypatch):
+    before = names(group[0])
+    planned = ask_and_approve(kube, "demo", monkeypatch, lambda: purge(accept="unreachable"))
+    assert "demo-0: purge" in planned.plan and names(group[0]) == before
+    write_files(group, 1)
+    assert purge(accept="unreachable").freed_bytes
+    kube.patch_cluster("demo", {"spec": {"readReplicas": [{"name": "reports", "instances": 1}]}})
+    with pytest.raises(Refused, match="does not cover this: purge what .*demo-reports-0"):
+        purge(accept="unreachable")
 
 
 def test_backup_lock_is_named_and_does_not_stop_other_members(group, monkeypatch):
