@@ -57,8 +57,10 @@ class Plan:
     def scope(self) -> list[str]:
         """Return the phrases that an approval covers. They omit the current sizes, which Kubernetes may be changing."""
         scope = [f"expand {claim.name} and restart its server if needed" for claim in self.expand]
-        if self.is_missing or self.changes_spec or (self.template and not self.postponed):
-            scope.append("change the StatefulSet and the spec")
+        if self.is_missing or (self.template and not self.postponed):
+            scope.append("replace the StatefulSet")
+        if self.changes_spec:
+            scope.append("change the size in the spec")
         return scope
 
     def describe(self) -> str:

@@ -144,10 +144,8 @@ def test_resize_changes_only_the_sizes_and_needs_only_its_role(kube, monkeypatch
 
 def test_approval_covers_a_grown_claim_but_not_another_claim(kube, monkeypatch):
     servers = Servers(kube)
-    assert (
-        f"expand datadir-{servers.name}-0 from 5Gi"
-        in ask_and_approve(kube, servers.name, monkeypatch, servers.resize).summary
-    )
+    planned = ask_and_approve(kube, servers.name, monkeypatch, servers.resize)
+    assert f"expand datadir-{servers.name}-0 from 5Gi" in planned.summary
     assert servers.sizes() == ("5Gi", "5Gi")
     kube.patch("persistentvolumeclaims", f"datadir-{servers.name}-0", {"spec": size_request("10Gi")})
     eventually(lambda: servers.capacities()[0] == "10Gi")
