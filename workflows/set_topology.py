@@ -44,7 +44,7 @@ def build() -> WorkflowTemplate:
         on_exit="afterwards",
     ) as template:
         switch = container(set_topology, size=MEASURING)
-        undo = container(topology_undo, timeout="10m")
+        undo = container(topology_undo, timeout=f"{RUNBOOK.rollback_seconds // 60}m")
         # Unlike other exit handlers, this one takes the mutex, because it switches the mode back.
         undo.synchronization = mutex(RUNBOOK, parameters, MUTEX)
         wait = Suspend(name="lifetime", duration="{{inputs.parameters.lifetime}}", inputs=[Parameter(name="lifetime")])

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.group_mode.revert import restore_single_primary
 from steps.cluster.locks import multi_primary
+from steps.cluster.locks.record import ClusterLock
 from steps.cluster.options import workflow as workflow_option
 from steps.core.declare import step, target_options
 from steps.core.log import log
@@ -15,10 +17,14 @@ from steps.core.log import log
 @workflow_option
 def topology_undo(namespace: str, cluster: str, workflow: str) -> None:
     """Restore single-primary mode if this workflow's mode switch was time-limited or was interrupted."""
-    kube = client.connect(namespace)
+    switch_back(client.connect(namespace), cluster, ClusterLock(workflow, multi_primary.NAME, since=""))
+
+
+def switch_back(kube: Kube, cluster: str, lock: ClusterLock) -> None:
+    """End the multi-primary mode that the owner of `lock` has started, unless that mode is meant to last."""
     resource = kube.find_cluster(cluster)
     record = None if resource is None else multi_primary.read(resource)
-    if resource is None or record is None or record.workflow != workflow:
+    if resource is None or record is None or record.workflow != lock.workflow:
         log("undo-skipped", why="this run has not put the cluster into multi-primary mode")
     elif not record.goes_back:
         log(

@@ -9,6 +9,8 @@ RUNBOOK = Declaration(
     limited=False,
     changes=("settings",),
     disruptions={"set-topology": Disruption.SWITCH, "topology-undo": Disruption.SWITCH},
+    rollback="steps.runbooks.set_topology.rollback:switch_back",
+    rollback_seconds=600,
     dry_run=PREFLIGHT,
     webhook=("cluster", "mode", "primary", "lifetime", "timeout-seconds", "dry-run"),
 )

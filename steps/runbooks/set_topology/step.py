@@ -1,40 +1,69 @@
-"""The set-topology step, which switches a group between single-primary and multi-primary mode."""
+"""The set-topology step, which switches a group between single-primary and multi-primary mode.
+
+It does not take the cluster lock. The multi-primary annotation is a lock of its own, which may outlive the run, and it
+stores what the rollback needs. The step therefore replaces the parts of the frame that depend on the cluster lock.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 import click
 
 from steps.clients.kube.pods import name_of, why_not_ready
-from steps.clients.mysql.connection import Credentials
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.group_mode.plan import ACCEPTABLE, Finding, GroupInventory, Mode, findings, numbering, unaccepted
+from steps.cluster import options as shared
+from steps.cluster.group_mode.plan import ACCEPTABLE, Mode, findings, numbering, unaccepted
 from steps.cluster.group_mode.survey import inspect_group
 from steps.cluster.group_mode.switch import divergence_refusals, roles, to_multi, to_single
 from steps.cluster.locks import cluster_lock, multi_primary
 from steps.cluster.locks.hold import expiry_time
-from steps.cluster.options import accepted_findings, finding_names, findings_option, log_obstacles
-from steps.cluster.options import dry_run as dry_run_option
-from steps.cluster.options import workflow as workflow_option
 from steps.cluster.restarts.soundness import DIVERGENCE
-from steps.cluster.topology import Topology, read_topology
-from steps.cluster.waiting import read_cluster, read_settled_cluster
-from steps.core.declare import option, parameter, step, target_options
-from steps.core.errors import BadParameters, Refused, StepError, Temporary
+from steps.cluster.topology import read_topology
+from steps.cluster.waiting import ClusterSnapshot, read_cluster, read_settled_cluster
+from steps.core.declare import option_field, parameter, step
+from steps.core.errors import BadParameters, StepError
 from steps.core.parameters import OBJECT_NAME, Text
 from steps.core.parameters.spelling import duration_seconds
-from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
-from steps.core.termination import refuse_if_stopped, stop_on_sigterm
+from steps.core.report.text import numbered, wrapped
+from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.set_topology.router_check import write_through
+from steps.runbooks.set_topology.runbook import RUNBOOK
 
-WIDTH = 100
-"""Maximum width of the summary, in columns."""
 LIFETIME = Text("a duration such as 30m", "0-9smhd", 12, first="1-9", last="smhd", form="duration")
-ACCEPT = finding_names(example=",".join(list(ACCEPTABLE)[:2]))
+ACCEPT = shared.finding_names(example=",".join(list(ACCEPTABLE)[:2]))
+TRANSIENT_FINDINGS = ("serializable-sessions", "open-transactions")
+"""Findings that come and go on a busy cluster, so that an approval does not fix them."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class SetTopologyOptions(shared.RunOptions):
+    mode: str = option_field(
+        required=True,
+        type=click.Choice([mode.value for mode in Mode]),
+        help="New mode of the group. With multi-primary, every member accepts writes. With single-primary, only one "
+        "does.",
+    )
+    primary: str | None = option_field(
+        type=OBJECT_NAME,
+        default=None,
+        help="Pod of the new primary, for mode=single-primary. If empty, the previous primary is chosen, or else the "
+        "best candidate.",
+    )
+    lifetime: str | None = option_field(
+        type=LIFETIME,
+        default=None,
+        help="Duration of multi-primary mode, such as 30m or 1h30m. The cluster then switches back, even if the run "
+        "was stopped. If empty, the mode lasts until you run set-topology with mode=single-primary. In multi-primary "
+        "mode, Oracle's operator cannot rejoin failed members.",
+    )
+    accept: str | None = option_field(shared.findings_option(ACCEPT, [*ACCEPTABLE, DIVERGENCE]))
+    timeout_seconds: int = option_field(
+        type=click.IntRange(5, 3600),
+        default=120,
+        help="Timeout for the switch in seconds. The Routers then get the same time to accept writes in the new mode.",
+    )
+    dry_run: bool = option_field(shared.dry_run)
 
 
 @dataclass(frozen=True)
@@ -49,169 +78,151 @@ class SetTopologyOutputs:
     summary: str = parameter("Summary of the switch or the dry run, with any findings.", is_global=True)
 
 
-@step("set-topology")
-@target_options
-@workflow_option
-@option(
-    "--mode",
-    required=True,
-    type=click.Choice([mode.value for mode in Mode]),
-    help="New mode of the group. With multi-primary, every member accepts writes. With single-primary, only one does.",
-)
-@option(
-    "--primary",
-    type=OBJECT_NAME,
-    default=None,
-    help="Pod of the new primary, for mode=single-primary. If empty, the previous primary is chosen, or else the best "
-    "candidate.",
-)
-@option(
-    "--lifetime",
-    type=LIFETIME,
-    default=None,
-    help="Duration of multi-primary mode, such as 30m or 1h30m. The cluster then switches back, even if the run was "
-    "stopped. If empty, the mode lasts until you run set-topology with mode=single-primary. In multi-primary mode, "
-    "Oracle's operator cannot rejoin failed members.",
-)
-@findings_option(ACCEPT, [*ACCEPTABLE, DIVERGENCE])
-@option(
-    "--timeout-seconds",
-    type=click.IntRange(5, 3600),
-    default=120,
-    help="Timeout for the switch in seconds. The Routers then get the same time to accept writes in the new mode.",
-)
-@dry_run_option
-def set_topology(
-    namespace: str,
-    cluster: str,
-    workflow: str,
-    mode: str,
-    primary: str | None,
-    lifetime: str | None,
-    accept: str | None,
-    timeout_seconds: int,
-    dry_run: bool,
-) -> SetTopologyOutputs:
-    """Switch a group to multi-primary mode or back, and verify it with the majority view and with test writes."""
-    stop_reason = stop_on_sigterm()
-    target, accepted = Mode(mode), parse_accepted(accept)
-    if lifetime and target is Mode.SINGLE:
-        raise BadParameters("lifetime applies only to mode=multi-primary. Omit it for single-primary mode.")
-    if primary and target is Mode.MULTI:
-        raise BadParameters("primary applies only to mode=single-primary. Omit it for multi-primary mode.")
-    seconds = parse_lifetime(lifetime) if lifetime else 0
-    kube = client.connect(namespace)
-    resource = kube.cluster(cluster)
-    credentials = root_credentials(kube, resource)
-    # When leaving multi-primary mode, do not wait for the operator, which cannot finish its pending work in that mode.
-    is_multi = target is Mode.MULTI
-    snapshot = (
-        read_settled_cluster(kube, cluster, credentials) if is_multi else read_cluster(kube, cluster, credentials)
-    )
-    waiting = [f"{name_of(pod)} {problem}" for pod in snapshot.servers if (problem := why_not_ready(pod))]
-    group = replace(inspect_group(snapshot.topology, credentials), waiting=waiting)
-    chosen = group.topology.member_in_pod(primary) if primary else None
-    if primary and (chosen is None or chosen.state != "ONLINE"):
-        raise BadParameters(
-            f"No ONLINE member of {cluster} runs in pod {primary!r}. The members are: {roles(group.topology)}."
-        )
-    lock, record = cluster_lock.read_annotation(resource), multi_primary.read(resource)
-    obstacles = findings(group, target) if group.mode is not target else []
-    reasons = [
-        *(snapshot.cluster_set.multi_primary_refusals(cluster) if is_multi else ()),
-        *(snapshot.pending.reasons() if is_multi else ()),
-        *(str(finding) for finding in unaccepted(obstacles, accepted)),
-    ]
-    if group.mode is not target and not (primary and DIVERGENCE in accepted):
-        needed = [finding.name for finding in obstacles if finding.acceptable]
-        reasons += divergence_refusals(kube.namespace, group.topology, credentials, target, primary or "", needed)
-    if lock is not None:
-        reasons.insert(0, cluster_lock.locked_message(cluster, lock))
-    log_obstacles(obstacles, accepted)
-    planned = None
-    if dry_run:
-        planned = _outputs(group.topology, group.mode, _plan(group, target, reasons, obstacles, lifetime, cluster))
-    if reasons:
-        raise Refused.because(reasons, planned)
-    if planned is not None:
-        return planned
-    refuse_if_stopped(stop_reason)
-    if target is Mode.SINGLE:
-        topology = to_single(kube, cluster, credentials, record, primary or "", timeout_seconds)
-        return _finish(kube, cluster, credentials, topology, workflow, timeout_seconds, group, target, obstacles)
-    before = group.topology.primary.pod if group.topology.primary else record.primary if record else ""
-    expires = expiry_time(seconds) if seconds else ""
-    new_record = multi_primary.MultiPrimaryMode(
-        workflow, cluster_lock.now(), before, lifetime=lifetime or "", expires=expires
-    )
-    if record is not None:
-        new_record = replace(new_record, numbers=record.numbers)
-    multi_primary.write(kube, cluster, new_record)
-    try:
-        to_multi(kube, cluster, credentials, new_record, timeout_seconds)
-    except Temporary:
-        raise  # Leave the multi-primary annotation in place, so that a retry can resume the switch.
-    except StepError as error:
-        error.args = (f"{error} {_undo_after_failure(kube, cluster, credentials, new_record, timeout_seconds)}",)
-        raise
-    topology = read_topology(kube, cluster, credentials=credentials)
-    return _finish(
-        kube, cluster, credentials, topology, workflow, timeout_seconds, group, target, obstacles, new_record
-    )
+class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs]):
+    """One attempt to switch the mode.
 
+    Attributes:
+        mode: The current mode, or None if the members disagree or a switch is in progress.
+        record: The multi-primary annotation that this attempt has written.
+    """
 
-def _finish(
-    kube: Kube,
-    cluster: str,
-    credentials: Credentials,
-    topology: Topology,
-    workflow: str,
-    seconds: float,
-    group: GroupInventory,
-    target: Mode,
-    obstacles: Sequence[Finding],
-    record: multi_primary.MultiPrimaryMode | None = None,
-) -> SetTopologyOutputs:
-    writers = write_through(kube, cluster, topology, credentials, workflow, seconds)
-    previous = "unchanged" if group.mode is target else f"was {group.mode.value if group.mode else 'mixed'}"
-    lines = [f"{cluster}: {target.value} ({previous})", f"  majority view: {roles(topology)}"]
-    lines += [f"  a write through {router} was accepted by {pod}" for router, pod in sorted(writers.items())]
-    lines += [] if writers else ["  no Router is ready, so writes through a Router were not tested"]
-    if target is Mode.MULTI:
-        ending = f"automatically at {record.expires}" if record and record.expires else "only with mode=single-primary"
-        lines += wrapped(f"the cluster switches back {ending}", "  ", indent=4, width=WIDTH)
-        lines += [
-            line
-            for warning in _warnings(record.lifetime if record else "")
-            for line in wrapped(warning, "  ", indent=4, width=WIDTH)
-        ]
-    lines += [f"  accepted: {finding}" for finding in obstacles]
-    return _outputs(topology, target, "\n".join(lines), record)
+    declaration = RUNBOOK
+    record: multi_primary.MultiPrimaryMode | None = None
+    result = ""
 
+    @cached_property
+    def snapshot(self) -> ClusterSnapshot:
+        # The operator cannot finish its pending work in multi-primary mode, so do not wait for it when leaving that.
+        read = read_settled_cluster if self.target is Mode.MULTI else read_cluster
+        return read(self.kube, self.cluster, self.credentials)
 
-def _plan(
-    group: GroupInventory,
-    target: Mode,
-    reasons: Sequence[str],
-    obstacles: Sequence[Finding],
-    lifetime: str | None,
-    cluster: str,
-) -> str:
-    if reasons:
-        lines = [DRY_RUN_REFUSED]
-        items = list(reasons)
-    elif group.mode is target:
-        return f"{DRY_RUN} {cluster} is already in {target.value} mode: {roles(group.topology)}"
-    else:
-        lines = [f"{DRY_RUN} This would switch {cluster} to {target.value} mode:"]
-        items = [f"now: {roles(group.topology)}"]
+    def lock_refusals(self) -> list[str]:
+        lock = cluster_lock.read_annotation(self.resource)
+        return [cluster_lock.locked_message(self.cluster, lock)] if lock else []
+
+    def plan(self) -> Plan:
+        options, primary = self.options, self.options.primary
+        self.target = target = Mode(options.mode)
+        accepted = parse_accepted(options.accept)
+        if options.lifetime and target is Mode.SINGLE:
+            raise BadParameters("lifetime applies only to mode=multi-primary. Omit it for single-primary mode.")
+        if primary and target is Mode.MULTI:
+            raise BadParameters("primary applies only to mode=single-primary. Omit it for multi-primary mode.")
+        self.lifetime_seconds = parse_lifetime(options.lifetime) if options.lifetime else 0
+        self.topology = topology = self.snapshot.topology
+        chosen = topology.member_in_pod(primary) if primary else None
+        if primary and (chosen is None or chosen.state != "ONLINE"):
+            raise BadParameters(
+                f"No ONLINE member of {self.cluster} runs in pod {primary!r}. The members are: {roles(topology)}."
+            )
+        waiting = [f"{name_of(pod)} {problem}" for pod in self.snapshot.servers if (problem := why_not_ready(pod))]
+        self.group = replace(inspect_group(topology, self.credentials), waiting=waiting)
+        self.mode = self.group.mode
+        self.obstacles = [] if self.mode is target else findings(self.group, target)
+        shared.log_obstacles(self.obstacles, accepted)
+        refusals = []
         if target is Mode.MULTI:
-            numbers = numbering(group.servers)
+            refusals += self.snapshot.cluster_set.multi_primary_refusals(self.cluster)
+            refusals += self.snapshot.pending.reasons()
+        if self.mode is target:
+            return Plan(refusals=refusals, text=f"{self.cluster} is already in {target.value} mode: {roles(topology)}")
+
+        refusals += [str(finding) for finding in unaccepted(self.obstacles, accepted)]
+        needed = [finding.name for finding in self.obstacles if finding.acceptable]
+        if not (primary and DIVERGENCE in accepted):
+            refusals += divergence_refusals(
+                options.namespace, topology, self.credentials, target, primary or "", needed
+            )
+        losses = [f"accept {name}" for name in needed if name not in TRANSIENT_FINDINGS]
+        return Plan(refusals=refusals, scope=[f"switch to {target.value} mode", *losses], text=self._describe_switch())
+
+    def apply(self) -> None:
+        options, seconds = self.options, self.options.timeout_seconds
+        earlier = multi_primary.read(self.resource) or multi_primary.MultiPrimaryMode("", "", "")
+        self.mode = None
+        if self.target is Mode.SINGLE:
+            to_single(self.kube, self.cluster, self.credentials, earlier, options.primary or "", seconds)
+        else:
+            record = multi_primary.MultiPrimaryMode(
+                workflow=self.workflow,
+                since=cluster_lock.now(),
+                primary=self.topology.primary.pod if self.topology.primary else earlier.primary,
+                lifetime=options.lifetime or "",
+                expires=expiry_time(self.lifetime_seconds) if options.lifetime else "",
+                numbers=earlier.numbers,
+            )
+            multi_primary.write(self.kube, self.cluster, record)
+            self.record = record
+            to_multi(self.kube, self.cluster, self.credentials, record, seconds)
+        self.mode = self.target
+
+    def verify(self) -> None:
+        self.topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
+        seconds = self.options.timeout_seconds
+        writers = write_through(self.kube, self.cluster, self.topology, self.credentials, self.workflow, seconds)
+        lines = [f"a write through {router} was accepted by {pod}" for router, pod in sorted(writers.items())]
+        if not writers:
+            lines.append("no Router is ready, so writes through a Router were not tested")
+        if self.record:
+            expires = self.record.expires
+            ending = f"automatically at {expires}" if expires else "only with mode=single-primary"
+            for note in [f"the cluster switches back {ending}", *_warnings(self.options.lifetime)]:
+                lines += wrapped(note)
+        lines += [f"accepted: {finding}" for finding in self.obstacles]
+        before = self.group.mode.value if self.group.mode else "mixed"
+        change = "unchanged" if self.group.mode is self.target else f"was {before}"
+        heading = f"{self.cluster}: {self.target.value} ({change})"
+        self.result = "\n  ".join([heading, f"majority view: {roles(self.topology)}", *lines])
+
+    def outputs(self, summary: str) -> SetTopologyOutputs:
+        topology = self.topology if summary else read_topology(self.kube, self.cluster, credentials=self.credentials)
+        online = [member for member in topology.members if member.state == "ONLINE"]
+        expires = self.record.expires if self.record and self.mode else ""
+        return SetTopologyOutputs(
+            mode=self.mode.value if self.mode else "",
+            primaries=",".join(member.pod or member.host for member in online if member.role == "PRIMARY"),
+            goes_back=bool(expires),
+            wait=f"{self.lifetime_seconds if expires else 0}s",
+            expires=expires,
+            summary=summary or self.result,
+        )
+
+    def _describe_switch(self) -> str:
+        items, lifetime = [f"now: {roles(self.topology)}"], self.options.lifetime
+        if self.target is Mode.MULTI:
+            numbers = numbering(self.group.servers)
             items += [f"{pod}: auto_increment_increment={n}, offset={k}" for pod, (n, k) in numbers.items()]
             items.append(f"it would switch back after {lifetime}" if lifetime else "it would stay in this mode")
             items += _warnings(lifetime)
-        items += [f"accepted: {finding}" for finding in obstacles]
-    return "\n".join([*lines, *numbered(items, WIDTH)])
+        items += [f"accepted: {finding}" for finding in self.obstacles]
+        return "\n".join([f"This would switch {self.cluster} to {self.target.value} mode:", *numbered(items)])
+
+    def _may_have_changed(self) -> bool:
+        """Return whether an earlier attempt may have written the multi-primary annotation."""
+        try:
+            resource = self.kube.find_cluster(self.cluster)
+        except StepError:
+            return True
+        record = multi_primary.read(resource) if resource else None
+        return record is not None and record.workflow == self.workflow
+
+    def _after_failure(self, failure: str) -> str:
+        """Roll back an incomplete switch to multi-primary mode, and return the failure together with the result."""
+        if self.record is None or self.mode is Mode.MULTI:
+            return failure
+        try:
+            # Read the annotation again, because `to_multi` has added the previous auto-increment settings.
+            stored = multi_primary.read(self.kube.cluster(self.cluster))
+            to_single(self.kube, self.cluster, self.credentials, stored, "", self.options.timeout_seconds)
+        except StepError as error:
+            return f"{failure} The rollback also failed ({error}). The exit handler or reap will retry it."
+        return f"{failure} The switch was rolled back, and {self.record.primary or 'one member'} is the only primary."
+
+
+@step(RUNBOOK.name, "change")
+def set_topology(options: SetTopologyOptions) -> SetTopologyOutputs:
+    """Switch a group to multi-primary mode or back, and verify it with the majority view and with test writes."""
+    return SetTopology(options).run()
 
 
 def _warnings(lifetime: str | None) -> list[str]:
@@ -223,38 +234,9 @@ def _warnings(lifetime: str | None) -> list[str]:
     return [multi_primary.OPERATOR_LIMITATIONS, *([] if lifetime else [no_lifetime])]
 
 
-def _undo_after_failure(
-    kube: Kube, cluster: str, credentials: Credentials, record: multi_primary.MultiPrimaryMode, seconds: float
-) -> str:
-    try:
-        to_single(kube, cluster, credentials, record, "", seconds)
-    except StepError as error:
-        return f"The rollback also failed ({error}). The exit handler or the CronWorkflow reap will retry it."
-    return f"The switch was rolled back, and {record.primary or 'one member'} is the only primary."
-
-
-def _outputs(
-    topology: Topology, mode: Mode | None, summary: str, record: multi_primary.MultiPrimaryMode | None = None
-) -> SetTopologyOutputs:
-    primaries = [
-        member.pod or member.host
-        for member in topology.members
-        if member.state == "ONLINE" and member.role == "PRIMARY"
-    ]
-    expires = record.expires if record else ""
-    return SetTopologyOutputs(
-        mode=mode.value if mode else "",
-        primaries=",".join(primaries),
-        goes_back=bool(record and record.lifetime),
-        wait=f"{parse_lifetime(record.lifetime) if record and record.lifetime else 0}s",
-        expires=expires,
-        summary=summary,
-    )
-
-
 def parse_accepted(accept: str | None) -> list[str]:
     """Parse the `accept` parameter into finding names. Raise BadParameters if one cannot be accepted."""
-    return accepted_findings(accept, [*ACCEPTABLE, DIVERGENCE])
+    return shared.accepted_findings(accept, [*ACCEPTABLE, DIVERGENCE])
 
 
 def parse_lifetime(lifetime: str) -> int:

@@ -17,13 +17,15 @@ from steps.clients.mysql.connection import close, query
 from steps.cluster import waiting
 from steps.cluster.client import Kube
 from steps.cluster.group_mode import plan as topology_plan
+from steps.cluster.group_mode import switch as mode_switch
 from steps.cluster.group_mode.plan import Server as Said
 from steps.cluster.group_mode.plan import numbering
 from steps.cluster.locks import cluster_lock, multi_primary
 from steps.cluster.operator.pending_work import CREATION_ANNOTATION
 from steps.cluster.topology import read_topology
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
-from steps.core.errors import BadParameters, Refused
+from steps.core.errors import BadParameters, Refused, StepError, Temporary
+from steps.core.outputs import UNCHANGED
 from steps.drills.guards import DrillFacts
 from steps.runbooks.load_sample_data import load as sample_data
 from steps.runbooks.load_sample_data.data import DDL, MIN_ROWS
@@ -40,6 +42,7 @@ from tests.help.cluster.group_cluster import place as place  # Imported as a pyt
 from tests.help.cluster.group_cluster import run
 from tests.help.cluster.group_cluster import servers as servers  # Imported as a pytest fixture.
 from tests.help.mysql.group import REPLICATION, ROOT, Server
+from tests.help.runbooks.approval import ask_and_approve
 from tests.help.waiting import eventually
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.operator import group
@@ -183,6 +186,65 @@ def test_interrupted_switch_is_undone(kube: Kube) -> None:
     kube.patch("innodbclusters", "demo", patch)
     undo("run-1")
     assert primaries(kube) == "demo-0" and mode_record(kube) is None
+
+
+def fail_switch_to_multi(monkeypatch, error):
+    """Run the step, and make it fail after it has changed the auto-increment settings and the mode."""
+    wait = mode_switch._wait
+
+    def wait_and_fail(*arguments):
+        topology = wait(*arguments)
+        if topology.primary is None:
+            raise error("injected.")
+        return topology
+
+    with monkeypatch.context() as patch, pytest.raises(error, match="injected") as raised:
+        patch.setattr(mode_switch, "_wait", wait_and_fail)
+        change("multi-primary")
+    return raised.value
+
+
+def test_failed_switch_is_rolled_back_with_its_auto_increment_settings(kube, servers, monkeypatch):
+    before = primaries(kube)
+    assert f"rolled back, and {before} is the only primary" in str(fail_switch_to_multi(monkeypatch, StepError))
+    assert primaries(kube) == before and mode_record(kube) is None
+    assert [run(server, PERSISTED) for server in servers] == [[]] * 3
+
+
+def test_refusal_skips_the_exit_handler_unless_an_earlier_attempt_started_the_switch(kube, monkeypatch, tmp_path):
+    def refusal_skips_the_handler():
+        (tmp_path / UNCHANGED).unlink(missing_ok=True)
+        with monkeypatch.context() as patch, pytest.raises(Refused, match="injected"):
+            patch.setenv("TIPHYS_WORKFLOW", "run-1")
+            patch.setenv("STEP_OUTPUTS", str(tmp_path))
+            patch.setattr(set_topology_step.SetTopology, "lock_refusals", lambda _: ["injected"])
+            change("multi-primary")
+        return (tmp_path / UNCHANGED).exists()
+
+    assert refusal_skips_the_handler()
+    fail_switch_to_multi(monkeypatch, Temporary)
+    assert not refusal_skips_the_handler()
+
+
+def test_approval_covers_another_table_but_not_another_finding(kube, servers, monkeypatch):
+    def to_multi():
+        return change("multi-primary", lifetime="30m", accept="tables-without-key")
+
+    before = primaries(kube)
+    writer = servers[int(before[-1])]
+    planned = ask_and_approve(kube, "demo", monkeypatch, to_multi)
+    assert not planned.goes_back and primaries(kube) == before
+    run(writer, "CREATE SCHEMA later")
+    try:
+        run(writer, "CREATE TABLE later.a (id INT)")
+        with pytest.raises(Refused, match="does not cover this: accept tables-without-key"):
+            to_multi()
+        ask_and_approve(kube, "demo", monkeypatch, to_multi)
+        run(writer, "CREATE TABLE later.b (id INT)")
+        assert to_multi().primaries == ALL
+    finally:
+        monkeypatch.undo()
+        run(writer, "DROP SCHEMA later")
 
 
 def test_incompatible_tables_are_refused_unless_accepted(kube: Kube, servers: list[Server]) -> None:
