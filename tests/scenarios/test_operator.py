@@ -16,11 +16,11 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from steps.clients.kube.bodies import decode_secret
 from tests.help.waiting import eventually_async
 from tests.scenarios.platform_run import Platform, kill_server
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import NotFound
-from tiphys.local.api.objects import decode_secret
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.metadata import SCHEMA

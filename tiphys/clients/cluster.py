@@ -14,10 +14,10 @@ from pathlib import Path
 from typing import Any
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.bodies import decode_secret, parse_status, without_empty
 from steps.clients.kube.connection import READ_SECONDS, Connection, NoAnswer, read_body
 from steps.cluster.client import RESOURCES
 from tiphys.errors import Busy, Conflict, Forbidden, NotFound, ToolError, Unreachable
-from tiphys.local.api.objects import decode_secret
 from tiphys.local.process.settings import NAMESPACE, Settings
 from tiphys.suggest import nearest
 
@@ -161,7 +161,7 @@ class Cluster:
     def list(self, resource: str, labels: str = "") -> list[Object]:
         """List the objects of a resource, optionally filtered by a label selector."""
         path = path_to(resource, self.namespace)
-        items: list[Object] = self.call("GET", path, query={"labelSelector": labels} if labels else None)["items"]
+        items: list[Object] = self.call("GET", path, query=without_empty(labelSelector=labels))["items"]
         return items
 
     def secret(self, name: str) -> dict[str, str]:
@@ -177,7 +177,7 @@ class Cluster:
         if tail is not None:
             query["tailLines"] = str(tail)
         path = path_to("pods", self.namespace, f"{pod}/log")
-        response = self._request("GET", path, None, query, "", None if follow else READ_SECONDS)
+        response = self._request("GET", path, query=query, seconds=None if follow else READ_SECONDS)
         rest = b""
         try:
             for chunk in response.stream(16 * 1024, decode_content=True):
@@ -223,7 +223,7 @@ class Cluster:
         content_type: str = "application/json",
     ) -> Object:
         """Send one request and return the parsed JSON response."""
-        response = self._request(method, path, body, query, content_type, READ_SECONDS)
+        response = self._request(method, path, body=body, query=query, content_type=content_type)
         try:
             document: Object = json.loads(read_body(response))
         except NoAnswer as error:
@@ -232,19 +232,10 @@ class Cluster:
             ) from error
         return document
 
-    def _request(
-        self,
-        method: str,
-        path: str,
-        body: Object | None,
-        query: Mapping[str, str] | None,
-        content_type: str,
-        seconds: float | None,
-    ) -> Any:
+    def _request(self, method: str, path: str, **request: Any) -> Any:
+        """Return a successful response with its body unread. `request` has the options of `Connection.request`."""
         try:
-            raw = self._connection.request(
-                method, path, query=query, body=body, content_type=content_type, seconds=seconds
-            )
+            raw = self._connection.request(method, path, **request)
         except NoAnswer as error:
             is_default = self.where.platform is not None or self.where.kubeconfig is None
             hint = (
@@ -259,12 +250,8 @@ class Cluster:
 
 
 def _error_from_response(status: int, body: bytes, action: str) -> ToolError:
-    status_object: dict[str, Any] = {}
-    try:
-        status_object = dict(json.loads(body))
-        message = str(status_object.get("message") or "")
-    except (ValueError, TypeError):
-        message = body.decode(errors="replace")[:200]
+    status_object = parse_status(body)
+    message = str(status_object.get("message") or "")
     if status == 404:
         return NotFound(message or f"not found: {action}")
     if status == 409:

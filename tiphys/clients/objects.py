@@ -12,6 +12,7 @@ from typing import Any
 from urllib.parse import quote
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.bodies import access_review, delete_options, without_empty
 from tiphys.clients.cluster import Cluster, path_to
 from tiphys.errors import Busy, Conflict, Forbidden, NotFound, ToolError
 
@@ -143,16 +144,14 @@ class Kube:
 
     def delete(self, live: Object) -> None:
         """Delete an object, unless it is missing or has been recreated with the same name."""
-        meta = live["metadata"]
-        preconditions = {"uid": meta["uid"]} if "uid" in meta else {}
-        options = {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Background"}
+        options = delete_options(None, "Background", uid=live["metadata"].get("uid"))
         with contextlib.suppress(NotFound):
-            self.call("DELETE", self.path_of(live), {**options, "preconditions": preconditions})
+            self.call("DELETE", self.path_of(live), options)
 
     def all(self, resource: Resource, labels: str = "", namespace: str | None = None) -> list[Object]:
         """List the objects of a resource, with `apiVersion` and `kind` filled in."""
         path = resource.path(namespace or self.namespace)
-        response = self.call("GET", path, query={"labelSelector": labels} if labels else None)
+        response = self.call("GET", path, query=without_empty(labelSelector=labels))
         version = resource.root.removeprefix("/apis/").removeprefix("/api/")
         return [{"apiVersion": version, "kind": resource.kind, **item} for item in response.get("items") or []]
 
@@ -167,13 +166,7 @@ class Kube:
     def is_allowed(self, verb: str, group: str, resource: str, namespace: str = "", name: str = "") -> bool:
         """Return whether the current user has a permission."""
         main, _, sub = resource.partition("/")
-        attributes = {"verb": verb, "group": group, "resource": main, "subresource": sub}
-        attributes |= {"namespace": namespace, "name": name}
-        review = {
-            "apiVersion": "authorization.k8s.io/v1",
-            "kind": "SelfSubjectAccessReview",
-            "spec": {"resourceAttributes": {key: value for key, value in attributes.items() if value}},
-        }
+        review = access_review(verb=verb, group=group, resource=main, subresource=sub, namespace=namespace, name=name)
         path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
         return bool(self.call("POST", path, review)["status"].get("allowed"))
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import json
 import os
 from collections.abc import Mapping, Sequence
@@ -10,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Self
 from urllib.parse import urlencode
 
+from steps.clients.kube.bodies import access_review, decode_secret, delete_options, eviction, without_empty
 from steps.clients.kube.connection import Connection, NoAnswer, read_body
 from steps.clients.kube.errors import NotFound, Unreachable, error_for_status
 from steps.core.errors import BadParameters, Temporary
@@ -89,13 +89,8 @@ class KubeApi:
 
     def all(self, resource: str, labels: str = "", fields: str = "") -> list[Object]:
         """Return the objects that match a label selector and a field selector, sorted by name."""
-        query = {"labelSelector": labels, "fieldSelector": fields}
-        response = self._call(
-            "GET",
-            self.path(resource),
-            f"list {resource} in namespace {self.namespace}",
-            query={key: value for key, value in query.items() if value},
-        )
+        query = without_empty(labelSelector=labels, fieldSelector=fields)
+        response = self._call("GET", self.path(resource), f"list {resource} in namespace {self.namespace}", query=query)
         items: list[Object] = response.get("items") or []
         return sorted(items, key=lambda item: str(item["metadata"]["name"]))
 
@@ -115,7 +110,7 @@ class KubeApi:
                 retried.
         """
         path = f"{self.resources[resource]}/{resource}"
-        query = {"limit": str(page), **({"fieldSelector": fields} if fields else {})}
+        query = without_empty(limit=str(page), fieldSelector=fields)
         items: list[Object] = []
         while True:
             response = self._call("GET", path, f"list {resource} in all namespaces", query=query)
@@ -126,19 +121,7 @@ class KubeApi:
 
     def may(self, verb: str, resource: str, *, group: str = "", subresource: str = "", namespace: str = "") -> bool:
         """Return whether this client is authorized for an action in `namespace` (all namespaces if empty)."""
-        attributes = {
-            "verb": verb,
-            "resource": resource,
-            "group": group,
-            "subresource": subresource,
-            "namespace": namespace,
-        }
-        review = {
-            "apiVersion": "authorization.k8s.io/v1",
-            "kind": "SelfSubjectAccessReview",
-            "metadata": {},
-            "spec": {"resourceAttributes": {key: value for key, value in attributes.items() if value}},
-        }
+        review = access_review(verb=verb, resource=resource, group=group, subresource=subresource, namespace=namespace)
         action = f"check the permission to {verb} {resource}"
         response = self._call("POST", self.path("selfsubjectaccessreviews"), action, body=review)
         return bool((response.get("status") or {}).get("allowed"))
@@ -204,29 +187,15 @@ class KubeApi:
             orphan: Keep the object's dependents, as in ``kubectl delete --cascade=orphan``.
             resource_version: If set, raise `Conflict` unless the object still has this resourceVersion.
         """
-        options: Object = {"apiVersion": "v1", "kind": "DeleteOptions"}
-        if grace_seconds is not None:
-            options["gracePeriodSeconds"] = grace_seconds
-        if uid:
-            options["preconditions"] = {"uid": uid}
-        if resource_version:
-            options.setdefault("preconditions", {})["resourceVersion"] = resource_version
-        if orphan:
-            options["propagationPolicy"] = "Orphan"
+        propagation = "Orphan" if orphan else None
+        options = delete_options(grace_seconds, propagation, uid=uid, resourceVersion=resource_version)
         action = f"delete {resource}/{name} in namespace {self.namespace}"
         self._call("DELETE", self.path(resource, name), action, body=options)
 
     def evict(self, pod: str, *, uid: str | None = None) -> None:
         """Request a pod's eviction. Raise `TooManyRequests` if a PodDisruptionBudget blocks it."""
-        eviction: Object = {
-            "apiVersion": "policy/v1",
-            "kind": "Eviction",
-            "metadata": {"name": pod, "namespace": self.namespace},
-        }
-        if uid:
-            eviction["deleteOptions"] = {"preconditions": {"uid": uid}}
         action = f"evict pod {pod} in namespace {self.namespace}"
-        self._call("POST", self.path("pods", pod, "eviction"), action, body=eviction)
+        self._call("POST", self.path("pods", pod, "eviction"), action, body=eviction(self.namespace, pod, uid))
 
     def execute(
         self, pod: str, container: str, command: Sequence[str], *, timeout: float = 60.0, stdin: str = ""
@@ -293,37 +262,20 @@ class KubeApi:
 
     def secret(self, name: str) -> dict[str, str]:
         """Return the decoded values of a Secret. Never log them."""
-        data = self.get("secrets", name).get("data") or {}
-        return {key: base64.b64decode(value).decode() for key, value in data.items()}
+        return decode_secret(self.get("secrets", name))
 
     def service_address(self, name: str) -> str:
         """Return the cluster IP of a Service."""
         return str(self.get("services", name)["spec"]["clusterIP"])
 
-    def _call(
-        self,
-        method: str,
-        path: str,
-        action: str,
-        *,
-        query: Mapping[str, str] | None = None,
-        body: Object | None = None,
-        content_type: str = "application/json",
-    ) -> Object:
-        parsed: Object = json.loads(self._answer(method, path, action, query, body, content_type))
+    def _call(self, method: str, path: str, action: str, **request: Any) -> Object:
+        parsed: Object = json.loads(self._answer(method, path, action, **request))
         return parsed
 
-    def _answer(
-        self,
-        method: str,
-        path: str,
-        action: str,
-        query: Mapping[str, str] | None = None,
-        body: Object | None = None,
-        content_type: str = "application/json",
-    ) -> bytes:
+    def _answer(self, method: str, path: str, action: str, **request: Any) -> bytes:
+        """Return the body of a successful response. `request` has the options of `Connection.request`."""
         try:
-            response = self._connection.request(method, path, query=query, body=body, content_type=content_type)
+            response = self._connection.request(method, path, **request)
             data = read_body(response)
         except NoAnswer as error:
             raise Unreachable(

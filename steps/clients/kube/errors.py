@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import json
-from typing import Any
-
+from steps.clients.kube.bodies import parse_status
 from steps.core.errors import BadParameters, StepError, Temporary
 
 
@@ -43,13 +41,7 @@ class Unreachable(Temporary):
 
 def status_message(body: bytes | str | None) -> str:
     """Return the message of a Kubernetes Status object, or the start of any other response body."""
-    text = body.decode(errors="replace") if isinstance(body, bytes) else body or ""
-    try:
-        status: Any = json.loads(text)
-    except ValueError:
-        return text.strip()[:300]
-    if not isinstance(status, dict):
-        return text[:300]
+    status = parse_status(body)
     # Include `details.causes`, the only field that names the PodDisruptionBudget that blocked an eviction.
     causes = [str(cause.get("message") or "") for cause in (status.get("details") or {}).get("causes") or []]
     parts = [str(status.get("message", "")), *(cause for cause in causes if cause)]

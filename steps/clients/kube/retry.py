@@ -44,17 +44,18 @@ def retry_on_conflict(change: Callable[[], T], failure: str) -> T:
         raise Temporary(f"{failure}: another client modified it during each of {TRIES} attempts. Try again.") from error
 
 
-def retry_temporary(act: Callable[[], T], seconds: float, *, pause: float = 1.0) -> T:
+def retry_temporary(act: Callable[[], T], seconds: float, *, pause: float = 1.0, on: type[Temporary] = Temporary) -> T:
     """Call `act`, retrying while it raises :class:`Temporary`.
 
     Args:
         act: Function that is safe to repeat.
         seconds: Time after which the last error is raised. Use 0 for a single attempt.
         pause: Seconds between attempts.
+        on: The kind of temporary error to retry.
     """
     for _ in poll(seconds, interval=pause):
         try:
             return act()
-        except Temporary as error:
+        except on as error:
             last_error = error
     raise last_error

@@ -18,16 +18,11 @@ from typing import Any, TypeVar
 
 import aiohttp
 
+from steps.clients.kube.bodies import delete_options, eviction, parse_status
 from steps.core.polling import poll
 from tiphys.local.api import timestamps
 from tiphys.local.api.access import Access, access
-from tiphys.local.api.errors import (
-    AlreadyExists,
-    ApiError,
-    Conflict,
-    Unreachable,
-    from_status,
-)
+from tiphys.local.api.errors import AlreadyExists, ApiError, Conflict, Unreachable, from_status
 from tiphys.local.api.registry import by_plural
 
 log = logging.getLogger(__name__)
@@ -99,7 +94,7 @@ class Kube:
                 log.info("api-server-unreachable", extra={"url": self.url})
                 waiting = True
         message = f"{self.url} did not respond within {seconds:.0f} s: {failure.message}"
-        raise Unreachable(HTTPStatus.SERVICE_UNAVAILABLE, "Unreachable", message) from failure
+        raise _unreachable(message) from failure
 
     async def get(self, resource: str, name: str, namespace: str | None = None) -> dict[str, Any]:
         """Return an object by name. Raise NotFound if the object does not exist."""
@@ -182,13 +177,7 @@ class Kube:
             NotFound: The object does not exist.
             Conflict: The object has a different UID.
         """
-        options: dict[str, Any] = {"apiVersion": "v1", "kind": "DeleteOptions"}
-        if grace is not None:
-            options["gracePeriodSeconds"] = grace
-        if propagation:
-            options["propagationPolicy"] = propagation
-        if uid:
-            options["preconditions"] = {"uid": uid}
+        options = delete_options(grace, propagation, uid=uid)
         await self._call("DELETE", by_plural(resource).path(namespace, name), body=options)
 
     async def evict(self, name: str, namespace: str) -> None:
@@ -197,12 +186,7 @@ class Kube:
         Raises:
             TooManyRequests: A PodDisruptionBudget currently blocks the eviction.
         """
-        body = {
-            "apiVersion": "policy/v1",
-            "kind": "Eviction",
-            "metadata": {"name": name, "namespace": namespace},
-        }
-        await self._call("POST", by_plural("pods").path(namespace, name, "eviction"), body=body)
+        await self._call("POST", by_plural("pods").path(namespace, name, "eviction"), body=eviction(namespace, name))
 
     async def event(
         self,
@@ -299,11 +283,7 @@ class Kube:
                             raise from_status(event["object"])
                         yield event
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
-            raise Unreachable(
-                HTTPStatus.SERVICE_UNAVAILABLE,
-                "Unreachable",
-                f"the watch on {resource} at {self.url} was interrupted: {error!r}",
-            ) from error
+            raise _unreachable(f"the watch on {resource} at {self.url} was interrupted: {error!r}") from error
 
     def _open_session(self) -> aiohttp.ClientSession:
         if self._session is None:
@@ -314,10 +294,8 @@ class Kube:
         try:
             return self._access.headers()
         except FileNotFoundError as error:
-            raise Unreachable(
-                HTTPStatus.SERVICE_UNAVAILABLE,
-                "Unreachable",
-                f"the token file {self._access.token} does not exist because the API server has not started yet",
+            raise _unreachable(
+                f"the token file {self._access.token} does not exist because the API server has not started yet"
             ) from error
 
     async def _call(
@@ -355,16 +333,15 @@ class Kube:
                 message = f"{method} {path} was interrupted before a response arrived: {error!r}"
                 if method != "GET":
                     break
-        raise Unreachable(HTTPStatus.SERVICE_UNAVAILABLE, "Unreachable", message) from failure
+        raise _unreachable(message) from failure
 
 
 async def _error(response: aiohttp.ClientResponse) -> ApiError:
-    text = await response.text()
-    try:
-        status = json.loads(text)
-    except ValueError:
-        status = {"code": response.status, "reason": "", "message": text[:200]}
-    return from_status({"code": response.status, **status})
+    return from_status({"code": response.status, **parse_status(await response.read())})
+
+
+def _unreachable(message: str) -> Unreachable:
+    return Unreachable(HTTPStatus.SERVICE_UNAVAILABLE, "Unreachable", message)
 
 
 def _query(**values: str | None) -> dict[str, str]:

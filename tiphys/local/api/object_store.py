@@ -14,10 +14,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from steps.clients.kube.bodies import decode_secret
 from steps.core.polling import poll
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
-from tiphys.local.api.objects import decode_secret
 from tiphys.local.process.settings import NAMESPACE
 
 log = logging.getLogger(__name__)

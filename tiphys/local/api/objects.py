@@ -125,10 +125,6 @@ def version_of(obj: Mapping[str, Any]) -> int:
     return int(obj["metadata"].get("resourceVersion") or 0)
 
 
-def decode_secret(obj: Mapping[str, Any]) -> dict[str, str]:
-    return {key: base64.b64decode(value).decode() for key, value in (obj.get("data") or {}).items()}
-
-
 def opaque_secret(metadata: Object, values: Mapping[str, str]) -> Object:
     data = {key: base64.b64encode(value.encode()).decode() for key, value in values.items()}
     return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": "Opaque", "data": data}

@@ -7,14 +7,15 @@ import json
 import os
 import time
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.connection import CONNECT_SECONDS, Connection
 from steps.clients.kube.errors import Unreachable
+from steps.clients.kube.retry import retry_temporary
 from steps.cluster.client import Kube
-from steps.core.polling import poll
 from tiphys.local.api.access import Access, access
 from tiphys.local.api.timestamps import now
 from tiphys.local.innodbcluster.names import COMPONENT
@@ -81,12 +82,8 @@ class PodsKube(Kube):
     """A Kubernetes client for programs inside a pod. It retries while the API server is unreachable."""
 
     def _answer(self, *request: Any, **fields: Any) -> bytes:
-        for _ in poll(RETRY_SECONDS, interval=0.2):
-            try:
-                return super()._answer(*request, **fields)
-            except Unreachable as error:
-                last_error = error
-        raise last_error
+        send = partial(super()._answer, *request, **fields)
+        return retry_temporary(send, RETRY_SECONDS, pause=0.2, on=Unreachable)
 
     def event(self, involved_object: Object, reason: str, message: str) -> None:
         """Record a Warning Event for an object."""

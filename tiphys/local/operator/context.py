@@ -9,10 +9,10 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
+from steps.clients.kube.bodies import decode_secret
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError, NotFound
 from tiphys.local.api.informer import Informer, Key
-from tiphys.local.api.objects import decode_secret
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.accounts import Account, account
 from tiphys.local.innodbcluster.sql import SqlError

@@ -8,9 +8,10 @@ from typing import Any
 
 import yaml
 
+from steps.clients.kube.bodies import decode_secret
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists
-from tiphys.local.api.objects import decode_secret, opaque_secret
+from tiphys.local.api.objects import opaque_secret
 from tiphys.local.apiserver.credentials import ensure_certificate
 from tiphys.local.apiserver.credentials import ensure_token as ensure_token_file
 from tiphys.local.process.files import write_whole

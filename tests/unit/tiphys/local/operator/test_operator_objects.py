@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tiphys.local.api.objects import decode_secret
+from steps.clients.kube.bodies import decode_secret
 from tiphys.local.containers.mycnf import Identity, compose
 from tiphys.local.containers.router_start import configuration, state
 from tiphys.local.innodbcluster import names
