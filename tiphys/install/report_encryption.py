@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 import yaml
 
@@ -22,10 +22,16 @@ def encryption_options(settings: Mapping[str, str], endpoint: str) -> Object | N
     charts/tiphys/templates/artifact-repository.yaml has the same rules.
     """
     kind = settings.get("s3-server-side-encryption", "").strip()
-    key = settings.get("s3-kms-key-id", "").strip() or (AWS_MANAGED_KEY if ".amazonaws.com" in endpoint else "")
     if kind == "AES256":
         return {"enableEncryption": True}
-    return {"enableEncryption": True, "kmsKeyId": key} if kind.startswith("aws:kms") and key else None
+    if not kind.startswith("aws:kms"):
+        return None
+    key = settings.get("s3-kms-key-id", "").strip()
+    if not key and ".amazonaws.com" in endpoint:
+        key = AWS_MANAGED_KEY
+    if not key:
+        return None  # Without a key ID, Argo would request AES256 instead of aws:kms.
+    return {"enableEncryption": True, "kmsKeyId": key}
 
 
 def follow_settings(kube: Kube, s3_objects: list[Object], settings: Object | None) -> list[Object]:
@@ -35,12 +41,21 @@ def follow_settings(kube: Kube, s3_objects: list[Object], settings: Object | Non
     """
     data = (settings or {}).get("data") or {}
     if s3_objects:
-        return [_encrypted(item, data) or item if item["kind"] == "ConfigMap" else item for item in s3_objects]
-    found = (existing.find(kube, "v1", "ConfigMap", name) for name in (credentials.REPOSITORIES, artifacts.CONFIG_MAP))
-    own = [
-        _as_applied(live) for live in found if live and applyset.is_member(live, kube.namespace) and _is_unedited(live)
-    ]
-    return [changed for config in own if (changed := _encrypted(config, data))]
+        return [_encrypted(item, data) for item in s3_objects]
+    changed = []
+    for config in _installed_repositories(kube):
+        encrypted = _encrypted(config, data)
+        if encrypted != config:
+            changed.append(encrypted)
+    return changed
+
+
+def _installed_repositories(kube: Kube) -> Iterator[Object]:
+    """Yield the ConfigMaps of the repositories that an earlier install wrote, unless someone has edited them."""
+    for name in (credentials.REPOSITORIES, artifacts.CONFIG_MAP):
+        live = existing.find(kube, "v1", "ConfigMap", name)
+        if live and applyset.is_member(live, kube.namespace) and _is_unedited(live):
+            yield _as_applied(live)
 
 
 def _is_unedited(live: Object) -> bool:
@@ -57,11 +72,14 @@ def _as_applied(live: Object) -> Object:
     return config | {"data": {artifacts.KEY: live["data"][artifacts.KEY]}}
 
 
-def _encrypted(config: Object, settings: Mapping[str, str]) -> Object | None:
-    """Return a repository's ConfigMap with the encryption of `settings`, or None if it already has it."""
+def _encrypted(config: Object, settings: Mapping[str, str]) -> Object:
+    """Return a repository's ConfigMap with the encryption of `settings`. Any other object is returned unchanged."""
+    if config["kind"] != "ConfigMap":
+        return config
     s3 = yaml.safe_load(config["data"][artifacts.KEY])["s3"]
     options = encryption_options(settings, s3["endpoint"])
     if s3.pop("encryptionOptions", None) == options:
-        return None
-    s3 |= {"encryptionOptions": options} if options else {}
+        return config
+    if options:
+        s3["encryptionOptions"] = options
     return config | {"data": {artifacts.KEY: as_yaml({"s3": s3})}}
