@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from concurrent.futures import ThreadPoolExecutor
-
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
 from steps.cluster.topology import Topology
 from steps.core.errors import Temporary
 from steps.core.log import log
+from steps.core.threads import map_in_threads
 
 APPLY_SECONDS = 900.0
 
@@ -15,14 +14,8 @@ APPLY_SECONDS = 900.0
 def wait_until_applied(topology: Topology, credentials: Credentials, gtids: str) -> None:
     """Wait until every ONLINE secondary has applied a GTID set. Raise Temporary after APPLY_SECONDS."""
     members = [member for member in topology.secondaries if member.address]
-    if not members:
-        return
-    with ThreadPoolExecutor(max_workers=len(members)) as pool:
-        futures = {
-            member.pod: pool.submit(_wait, member.address, f"member {member.pod}", credentials, gtids)
-            for member in members
-        }
-    lagging = [pod for pod, future in futures.items() if not future.result()]
+    applied = map_in_threads(lambda member: _wait(member.address, f"member {member.pod}", credentials, gtids), members)
+    lagging = [member.pod for member, has_applied in zip(members, applied, strict=True) if not has_applied]
     if lagging:
         raise Temporary(
             f"All rows are committed, but {', '.join(lagging)} did not apply them within {APPLY_SECONDS:.0f} s."

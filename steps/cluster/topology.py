@@ -8,7 +8,6 @@ Kubernetes also lag behind.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
@@ -17,6 +16,7 @@ from steps.clients.mysql.tls import NOT_VERIFIED
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.core.errors import Refused
+from steps.core.threads import map_in_threads
 
 IN_GROUP = ("ONLINE", "RECOVERING", "UNREACHABLE")
 """States in which a server is part of the group. A server that is OFFLINE or in ERROR sees only itself."""
@@ -276,8 +276,7 @@ def read_views(
 
     if not addresses:
         return {}, {}
-    with ThreadPoolExecutor(max_workers=len(addresses)) as pool:
-        answers = dict(zip(addresses, pool.map(read_one, addresses), strict=True))
+    answers = dict(zip(addresses, map_in_threads(read_one, addresses), strict=True))
     views = {pod: answer for pod, answer in answers.items() if isinstance(answer, View)}
     if rejections and not views:
         raise Refused(f"Did not log in to {', '.join(sorted(rejections))}: {rejections[min(rejections)]}")

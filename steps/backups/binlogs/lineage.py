@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -21,6 +20,7 @@ from steps.backups.catalog.listing import Backup
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.core.errors import StepError, Temporary
+from steps.core.threads import map_in_threads
 
 CONFIRM_SECONDS = 2.0
 """How long to wait before concluding that the primary has lost transactions.
@@ -82,8 +82,7 @@ def compare_members(
             return Comparison(pending=f"cannot read the binary log of {member.pod}: {error}")
         return Comparison(difference) if difference else _compare_gtids(member, credentials, last.known)
 
-    with ThreadPoolExecutor() as pool:
-        results = list(zip(logs, pool.map(compare, logs), strict=True))
+    results = list(zip(logs, map_in_threads(compare, logs), strict=True))
     differences = [result.difference for member, result in results if member.primary]
     if differences and all(differences):
         raise HistoryForked(differences[0])

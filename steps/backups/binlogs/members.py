@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -12,6 +11,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, sess
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.topology import query_view
 from steps.core.errors import StepError, Temporary
+from steps.core.threads import map_in_threads
 from steps.core.timestamps import EPOCH
 
 TIMEOUT_SECONDS = 2.0
@@ -104,8 +104,7 @@ def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[Me
         )
 
     refusals: list[StepError] = []
-    with ThreadPoolExecutor() as pool:
-        logs = [log for log in pool.map(read, filter(addresses.get, addresses)) if log]
+    logs = [log for log in map_in_threads(read, [pod for pod in addresses if addresses[pod]]) if log]
     if refusals and not logs:
         raise refusals[0]
     return logs

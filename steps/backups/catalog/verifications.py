@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
@@ -12,6 +11,7 @@ from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.inventory import CONCURRENCY, list_objects
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.core.log import log
+from steps.core.threads import map_in_threads
 
 VERIFICATIONS = "verifications"
 """Bucket folder for verification results, which are stored as ``verifications/NAME/RUN.json``."""
@@ -61,8 +61,8 @@ def read_verifications(
     """
     if keys is None:
         keys = [item.key for item in list_objects(bucket, f"{VERIFICATIONS}/") if item.key.endswith(".json")]
-    with ThreadPoolExecutor(CONCURRENCY) as pool:
-        records = list(pool.map(lambda key: _verification(bucket, key, set() if refused is None else refused), keys))
+    refused = set() if refused is None else refused
+    records = map_in_threads(lambda key: _verification(bucket, key, refused), keys, CONCURRENCY)
     latest: dict[str, Verification] = {}
     for key, item in zip(keys, records, strict=True):
         name = key.split("/")[1]

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import Any, NamedTuple
@@ -21,6 +20,7 @@ from steps.clients.mysql.connection import Connection, query, quoted, refuses_st
 from steps.core.errors import StepError
 from steps.core.log import progress
 from steps.core.rate_limit import RateLimiter
+from steps.core.threads import run_workers
 
 RANGE_BYTES = 8_000_000
 """Target size of a key range in bytes. DDL on a table is blocked while one of its ranges is being read."""
@@ -192,7 +192,7 @@ def checksum_snapshot(
         query(connection, "COMMIT")
 
     with progress("source checksums", estimated_rows, "rows") as bar:
-        _on_each(readers, work, stopped)
+        run_workers(work, readers, stopped)
     return [walker.found for walker in walkers]
 
 
@@ -224,7 +224,7 @@ def checksum_again(connections: Sequence[Connection], tables: Sequence[TableChec
                     bar.advance(checksum.rows)
 
     with progress("copy checksums", sum(source.rows for source in tables), "rows") as bar:
-        _on_each(connections, work, stopped)
+        run_workers(work, connections, stopped)
     return results
 
 
@@ -239,17 +239,3 @@ def _try(found: TableChecksums, read: Callable[..., Checksum | None], *arguments
             raise
         found.error = str(error)
         return None
-
-
-def _on_each(connections: Sequence[Connection], work: Callable[[Connection], None], stopped: threading.Event) -> None:
-    """Run `work` on each connection in its own thread. If any thread fails, set `stopped` and raise its error."""
-
-    def run(connection: Connection) -> None:
-        try:
-            work(connection)
-        except BaseException:
-            stopped.set()
-            raise
-
-    with ThreadPoolExecutor(len(connections)) as pool:
-        list(pool.map(run, connections))

@@ -8,15 +8,15 @@ usual way to skip a GTID, and replicates to every member.
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from itertools import islice
 
 from steps.backups.binlogs.values import parse_gtids
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
+from steps.core.threads import share_work
 
 MAX_TRANSACTIONS = 50_000
 """Maximum number of GTIDs to mark as executed. It is limited because each GTID costs one group-wide commit."""
@@ -63,34 +63,16 @@ def take_over(target: Target, gtid_set: str, most: int = MAX_TRANSACTIONS) -> st
         log("gtids-not-adopted", transactions=count, most=most, gtid_executed_of_backup=gtid_set)
         return "too-many"
     numbered = (f"{origin}:{number}" for origin, first, last in todo for number in range(first, last + 1))
-    batches, lock = _batches(numbered), threading.Lock()
+    all_batches = iter(lambda: list(islice(numbered, BATCH_SIZE)), [])
 
-    def commit_batches() -> None:
+    def commit_batches(batches: Iterator[list[str]]) -> None:
         with target.session() as connection:
-            while True:
-                with lock:
-                    batch = next(batches, None)
-                if batch is None:
-                    return
+            for batch in batches:
                 _commit_empty(connection, batch)
 
-    with ThreadPoolExecutor(CONNECTIONS) as pool:
-        workers = [pool.submit(commit_batches) for _ in range(min(CONNECTIONS, -(-count // BATCH_SIZE)))]
-        for worker in workers:
-            worker.result()
+    share_work(commit_batches, all_batches, min(CONNECTIONS, -(-count // BATCH_SIZE)))
     log("gtids-adopted", transactions=count)
     return "taken-over"
-
-
-def _batches(gtids: Iterator[str]) -> Iterator[list[str]]:
-    batch: list[str] = []
-    for gtid in gtids:
-        batch.append(gtid)
-        if len(batch) == BATCH_SIZE:
-            yield batch
-            batch = []
-    if batch:
-        yield batch
 
 
 def _commit_empty(connection: Connection, gtids: list[str]) -> None:

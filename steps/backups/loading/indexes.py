@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 
 from steps.backups.dump_format.ddl_reader import Statement, create_table, statements
@@ -23,6 +22,7 @@ from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, refuses_statement, unquoted
 from steps.core.log import log
+from steps.core.threads import map_in_threads
 
 _KEY = re.compile(rf"\s*(SPATIAL )?KEY ({QUOTED_NAME}) \((?:({QUOTED_NAME})|\()")
 _KEPT = re.compile(rf"\s*(?:PRIMARY KEY|UNIQUE KEY {QUOTED_NAME}) \(({QUOTED_NAME})")
@@ -126,8 +126,7 @@ def add_indexes(
     todo.sort(key=lambda pair: pair[0].data_bytes, reverse=True)
     if not todo:
         return
-    with ThreadPoolExecutor(parallel) as pool:
-        added = sum(pool.map(lambda pair: _add_keys(target, pair[0], pair[1].keys, missing), todo))
+    added = sum(map_in_threads(lambda pair: _add_keys(target, pair[0], pair[1].keys, missing), todo, parallel))
     # Add the foreign keys one table at a time, because adding a key also locks its parent table.
     foreign = sum(_add_foreign(target, table, deferred.foreign, missing) for table, deferred in todo)
     log("indexes-added", tables=len(todo), indexes=added, foreign_keys=foreign)

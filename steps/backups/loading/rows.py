@@ -9,10 +9,8 @@ from __future__ import annotations
 import re
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping
-from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from queue import Empty, SimpleQueue
 
 from steps.backups.dump_format.ddl_reader import create_table
 from steps.backups.dump_format.metadata import ChunkFile, RestorePlan, TablePlan
@@ -35,6 +33,7 @@ from steps.clients.mysql.connection import (
 from steps.cluster.restores.state import DAMAGED, DISCARDING, REPLACE_PHASES, Restore
 from steps.core.errors import StepError
 from steps.core.log import Progress, log
+from steps.core.threads import share_work
 
 TRANSACTION_BYTES = 16 * 1024 * 1024
 """Bytes of row data per transaction.
@@ -160,43 +159,26 @@ def load_rows(
     todo = [chunk for chunk in plan.chunks if chunk.file in unfinished]
     # Start with the largest chunks, so that all connections finish at about the same time.
     todo.sort(key=lambda chunk: chunk.data_bytes, reverse=True)
-    queue: SimpleQueue[ChunkFile] = SimpleQueue()
-    for chunk in todo:
-        queue.put(chunk)
     log("rows-load-started", chunks=len(todo), of=len(plan.chunks), connections=parallel)
     bar = _SharedProgress(plan, unfinished)
-    failed = threading.Event()
 
-    def work() -> None:
-        try:
-            with target.session() as connection:
-                zone = UTC
-                while not failed.is_set():
-                    try:
-                        chunk = queue.get_nowait()
-                    except Empty:
-                        return
-                    statement = statements[chunk.schema, chunk.table]
-                    if (table_zone := zones[chunk.schema, chunk.table]) != zone:
-                        query(connection, "SET time_zone = %s", [zone := table_zone])
-                    try:
-                        load_chunk(connection, source, restore, chunk, statement, limit, bar.advance, target.is_alone)
-                    except DamagedChunk:
-                        _mark_damaged(target, restore, chunk)
-                        raise
-                    except RowsRefused as error:
-                        query(connection, "ROLLBACK")
-                        missing.add("rows", f"{chunk.schema}.{chunk.table}", str(error))
-        except BaseException:
-            failed.set()
-            raise
+    def work(chunks: Iterator[ChunkFile]) -> None:
+        with target.session() as connection:
+            zone = UTC
+            for chunk in chunks:
+                statement = statements[chunk.schema, chunk.table]
+                if (table_zone := zones[chunk.schema, chunk.table]) != zone:
+                    query(connection, "SET time_zone = %s", [zone := table_zone])
+                try:
+                    load_chunk(connection, source, restore, chunk, statement, limit, bar.advance, target.is_alone)
+                except DamagedChunk:
+                    _mark_damaged(target, restore, chunk)
+                    raise
+                except RowsRefused as error:
+                    query(connection, "ROLLBACK")
+                    missing.add("rows", f"{chunk.schema}.{chunk.table}", str(error))
 
-    if todo:
-        with ThreadPoolExecutor(parallel) as pool:
-            workers = [pool.submit(work) for _ in range(min(parallel, len(todo)))]
-            wait(workers, return_when=FIRST_EXCEPTION)
-            for worker in workers:
-                worker.result()
+    share_work(work, todo, min(parallel, len(todo)))
     bar.finish()
 
 

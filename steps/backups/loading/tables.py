@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from itertools import groupby
 
@@ -25,6 +24,7 @@ from steps.cluster.restores.state import Restore
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.report.text import join_names
+from steps.core.threads import map_in_threads
 
 ROWS_PER_CONNECTION, TABLES_PER_CONNECTION = 50_000, 20
 """Amounts of work that justify one more connection for counting rows."""
@@ -104,9 +104,8 @@ def count_rows(target: Target, tables: Sequence[TablePlan], loaded: Mapping[str,
 
     useful = 1 + sum(loaded_counts.values()) // ROWS_PER_CONNECTION + len(tables) // TABLES_PER_CONNECTION
     connections = min(parallel, useful, len(tables))
-    with ThreadPoolExecutor(parallel) as pool:
-        parts = [largest[first::connections] for first in range(connections)]
-        wrong = [message for mismatches in pool.map(count, parts) for message in mismatches]
+    parts = [largest[first::connections] for first in range(connections)]
+    wrong = [message for mismatches in map_in_threads(count, parts) for message in mismatches]
     if wrong and isinstance(tables[0], StagedTable):
         raise StepError(f"Row counts do not match: {join_names(wrong)}. Restore from a different backup.")
     if wrong:
@@ -130,8 +129,7 @@ def create_histograms(target: Target, plan: RestorePlan, missing: MissingObjects
         for table in wanted
         if (absent := lacking(table.meta.histograms, existing.get((table.meta.schema, table.meta.table), [])))
     ]
-    with ThreadPoolExecutor(parallel) as pool:
-        created = sum(pool.map(lambda pair: _create(target, pair[0], pair[1], missing), todo))
+    created = sum(map_in_threads(lambda pair: _create(target, pair[0], pair[1], missing), todo, parallel))
     log("histograms-created", tables=len(todo), histograms=created)
     if target.others:
         # Secondaries get no histograms, because a read-only server ignores the replicated ANALYZE TABLE.

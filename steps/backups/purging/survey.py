@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing
 from dataclasses import dataclass, field
 
@@ -19,6 +18,7 @@ from steps.cluster.operator.replicas import expected_addresses
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.core.errors import StepError, Temporary
+from steps.core.threads import map_in_threads
 
 QUERY_SECONDS = 5
 _STATE_SQL = "SELECT @@server_uuid, @@global.gtid_executed, @@global.datadir, @@global.log_bin_index"
@@ -77,9 +77,8 @@ def survey(kube: Kube, cluster: Cluster, credentials: Credentials) -> Survey:
         [Server(pod, address, credentials) for pod, address in sorted(addresses.items())]
         for addresses in expected_addresses(kube, cluster)
     )
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda server: _read_position(kube, server), [*members, *replicas]))
-        list(pool.map(_read_files, members))
+    map_in_threads(lambda server: _read_position(kube, server), [*members, *replicas])
+    map_in_threads(_read_files, members)
     readers = [_server_reader(server, f"rebuild-member with member={server.pod}") for server in members]
     readers += [_server_reader(server, "a new volume") for server in replicas]
     readers += cluster_set_readers([member.cluster_set for member in members])

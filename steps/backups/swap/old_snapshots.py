@@ -8,7 +8,6 @@ rebuilt. Reading a rebuilt table from an older snapshot fails with error 1412 in
 from __future__ import annotations
 
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 from steps.backups.dump_format.metadata import TablePlan
@@ -19,6 +18,7 @@ from steps.clients.mysql.connection import query
 from steps.core.errors import Temporary
 from steps.core.log import Progress, log
 from steps.core.polling import now, poll_until
+from steps.core.threads import map_in_threads
 
 MIN_WAIT_SECONDS = 10.0
 
@@ -44,8 +44,7 @@ def outlast_snapshots(target: Target, tables: Sequence[TablePlan], load_seconds:
     # Wait about as long as the load took, because the alternative, rebuilding the tables, takes a similar time.
     deadline = now() + max(MIN_WAIT_SECONDS, load_seconds)
     hosts = [target.host, *target.others]
-    with ThreadPoolExecutor(len(hosts)) as pool:
-        ended = list(pool.map(lambda host: _snapshots_end(replace(target, host=host), gtids, deadline), hosts))
+    ended = map_in_threads(lambda host: _snapshots_end(replace(target, host=host), gtids, deadline), hosts)
     if all(ended):
         return
     log("staged-tables-rebuilding", members=[host for host, done in zip(hosts, ended, strict=True) if not done])

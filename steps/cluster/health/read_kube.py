@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 
 from steps.clients.kube import cordon
@@ -19,6 +18,7 @@ from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.operator.names import config_map
 from steps.cluster.resource import Cluster
 from steps.core.errors import StepError
+from steps.core.threads import map_in_threads
 
 DF_SECONDS = 15.0
 
@@ -61,10 +61,7 @@ def read_volumes(kube: Kube, pods: Sequence[Object], servers: Sequence[Server]) 
             claim_deleted=bool(resource) and is_terminating(resource) and not is_terminating(pod),
         )
 
-    if not pods:
-        return []
-    with ThreadPoolExecutor(max_workers=min(8, len(pods))) as pool:
-        return list(pool.map(read_volume, pods))
+    return map_in_threads(read_volume, pods, 8)
 
 
 def _claim(pod: Object) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
@@ -11,6 +10,7 @@ from steps.cluster.health.prepared_xa import read_long_prepared
 from steps.cluster.health.servers import Server
 from steps.cluster.restores.recovery import LOCK, has_channel, read_recovery
 from steps.core.errors import StepError
+from steps.core.threads import map_in_threads
 
 SETTINGS_SQL = "SELECT LOWER(variable_name), variable_value FROM performance_schema.global_variables"
 PERSISTED_SQL = "SELECT LOWER(variable_name), variable_value FROM performance_schema.persisted_variables"
@@ -42,10 +42,7 @@ def read_servers(addresses: Mapping[str, str], credentials: Credentials, timeout
         except StepError as error:
             return Server(pod, datetime.now(UTC), error=str(error))
 
-    if not addresses:
-        return []
-    with ThreadPoolExecutor(max_workers=min(16, len(addresses))) as pool:
-        return list(pool.map(read_one, sorted(addresses)))
+    return map_in_threads(read_one, sorted(addresses), 16)
 
 
 def read_server(connection: Connection, pod: str) -> Server:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import takewhile
@@ -26,6 +25,7 @@ from steps.cluster.repair.state import FORCING, Pod, Status, Survey
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.topology import Member, Topology, query_view
 from steps.core.errors import Refused, StepError, Temporary
+from steps.core.threads import map_in_threads
 
 CONNECT_SECONDS, ANSWER_SECONDS = 3.0, 10.0
 HANG_SECONDS = 25
@@ -85,8 +85,7 @@ class Surveyor:
         except Forbidden:
             nodes = None
         pods = {name: judge_pod(found.get(name), nodes, now) for name in names}
-        with ThreadPoolExecutor(max_workers=len(names)) as pool:
-            answers = dict(zip(names, pool.map(lambda name: self._ask(name, pods), names), strict=True))
+        answers = dict(zip(names, map_in_threads(lambda name: self._ask(name, pods), names), strict=True))
         for name, answer in answers.items():
             if isinstance(answer, str) and answer:
                 pods[name] = replace(pods[name], detail=f"{pods[name].detail}; {answer}", stopped=False)

@@ -10,10 +10,10 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import StepError
+from steps.core.threads import map_in_threads
 from steps.drills.faults.evidence import Evidence, Proof, Target, outage_proof
 from steps.drills.faults.fault import KILL, Fault, FaultContext, pid_file, signal_server
 
@@ -69,8 +69,7 @@ class Outage(Fault):
                 return str(error)
             return time.monotonic()
 
-        with ThreadPoolExecutor(len(target.all_targets)) as pool:
-            outcomes = list(pool.map(kill, target.all_targets))
+        outcomes = map_in_threads(kill, target.all_targets)
         if errors := [outcome for outcome in outcomes if isinstance(outcome, str)]:
             raise StepError(f"{len(errors)} of {len(outcomes)} servers could not be killed: {'; '.join(errors)}")
         kill_times = [outcome for outcome in outcomes if isinstance(outcome, float)]

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Collection, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
@@ -19,6 +18,7 @@ from steps.cluster.topology import Member, Topology, read_topology
 from steps.core.errors import BadParameters, Temporary
 from steps.core.log import log
 from steps.core.polling import poll
+from steps.core.threads import map_in_threads
 from steps.drills.workload.attempts import Outcome
 from steps.drills.workload.write_clients import ClientHistory
 
@@ -242,10 +242,7 @@ def _read_members(
     assert topology.primary is not None
     with session(topology.primary.address, SERVER_PORT, credentials, what=topology.primary.pod) as primary:
         executed = str(query(primary, "SELECT @@global.gtid_executed")[0][0])
-    with ThreadPoolExecutor(max_workers=len(topology.members)) as pool:
-        read = list(
-            pool.map(lambda member: _read(member, topology, credentials, executed, run, seconds), topology.members)
-        )
+    read = map_in_threads(lambda member: _read(member, topology, credentials, executed, run, seconds), topology.members)
     return [copy for copy, _ in read], {copy.pod: ids for copy, ids in read if ids is not None}
 
 

@@ -10,9 +10,7 @@ from __future__ import annotations
 import json
 import uuid
 from collections.abc import Iterator
-from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from dataclasses import asdict, dataclass
-from queue import Empty, SimpleQueue
 from threading import Lock
 
 from steps.backups.dump_format.server_schema import read_libraries
@@ -21,6 +19,7 @@ from steps.cluster.restores.scope import displaced_schema_name
 from steps.core.errors import Refused
 from steps.core.log import Progress, log
 from steps.core.report.text import join_names
+from steps.core.threads import share_work
 from steps.runbooks.load_sample_data.data import DDL, GENERATION, TABLES, Block, make_rows, plan_blocks
 
 PROGRESS_TABLE = "tiphys_sample_data"
@@ -187,37 +186,17 @@ def load(
     Raises:
         StepError: A server error, as translated by `session`. Committed blocks are kept.
     """
-    queue: SimpleQueue[Block] = SimpleQueue()
-    for block in todo:
-        queue.put(block)
-    failed: list[bool] = []
     progress_lock = Lock()
 
-    def work() -> None:
-        try:
-            with session(host, SERVER_PORT, credentials, what="the primary", read_timeout=300) as connection:
-                _skip_checks(connection, schema)
-                for block in _take_blocks(queue, failed):
-                    write_block(connection, wanted.seed, block)
-                    with progress_lock:
-                        progress.advance(block.rows)
-        except BaseException:
-            failed.append(True)
-            raise
+    def work(blocks: Iterator[Block]) -> None:
+        with session(host, SERVER_PORT, credentials, what="the primary", read_timeout=300) as connection:
+            _skip_checks(connection, schema)
+            for block in blocks:
+                write_block(connection, wanted.seed, block)
+                with progress_lock:
+                    progress.advance(block.rows)
 
-    with ThreadPoolExecutor(max_workers=parallel) as pool:
-        workers = [pool.submit(work) for _ in range(min(parallel, len(todo)))]
-        wait(workers, return_when=FIRST_EXCEPTION)
-        for worker in workers:
-            worker.result()
-
-
-def _take_blocks(queue: SimpleQueue[Block], failed: list[bool]) -> Iterator[Block]:
-    while not failed:
-        try:
-            yield queue.get_nowait()
-        except Empty:
-            return
+    share_work(work, todo, min(parallel, len(todo)))
 
 
 def _skip_checks(connection: Connection, schema: str) -> None:

@@ -5,8 +5,7 @@ from __future__ import annotations
 import hashlib
 import threading
 import time
-from collections.abc import Callable, Iterable
-from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
 from steps.backups.catalog.manifest import File, Manifest
@@ -26,6 +25,7 @@ from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, query, 
 from steps.core.errors import StepError, Temporary
 from steps.core.log import Progress, log
 from steps.core.report.text import join_names
+from steps.core.threads import share_work
 
 READ_TIMEOUT_SECONDS = 4 * 3600.0
 """Timeout per statement. CHECK TABLE returns nothing until it has read the whole table."""
@@ -71,31 +71,18 @@ def compare_tables(target: Target, plan: RestorePlan, manifest: Manifest, parall
     tasks = [task for table in plan.tables for task in _tasks(table, manifest, lock, advance)]
     # Start with the largest tasks, so that all connections finish at about the same time.
     tasks.sort(key=lambda task: task.size, reverse=True)
-    pending, stopped = iter(tasks), threading.Event()
 
-    def take() -> _Task | None:
-        with lock:
-            return None if stopped.is_set() else next(pending, None)
+    def work(pending: Iterator[_Task]) -> None:
+        while task := next(pending, None):
+            with session(
+                target.host, target.port, target.credentials, what=_SERVER, read_timeout=READ_TIMEOUT_SECONDS
+            ) as connection:
+                # Reconnect after a failed task, because it may have left unread rows on the connection.
+                while _run(connection, task, found[task.table], lock) and (task := next(pending, None)):
+                    # Reset the session, because a task can change the SQL mode and the time zone.
+                    connection.cmd_reset_connection()
 
-    def work() -> None:
-        try:
-            while task := take():
-                with session(
-                    target.host, target.port, target.credentials, what=_SERVER, read_timeout=READ_TIMEOUT_SECONDS
-                ) as connection:
-                    # Reconnect after a failed task, because it may have left unread rows on the connection.
-                    while _run(connection, task, found[task.table], lock) and (task := take()):
-                        # Reset the session, because a task can change the SQL mode and the time zone.
-                        connection.cmd_reset_connection()
-        except BaseException:
-            stopped.set()
-            raise
-
-    with ThreadPoolExecutor(parallel) as pool:
-        jobs = [pool.submit(work) for _ in range(parallel)]
-        wait(jobs, return_when=FIRST_EXCEPTION)
-        for job in jobs:
-            job.result()
+    share_work(work, tasks, parallel)
     bar.finish()
     return [_table_result(table, found[table.name]) for table in plan.tables]
 

@@ -6,7 +6,6 @@ import hashlib
 import threading
 import time
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
@@ -25,6 +24,7 @@ from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.download import ObjectStream
 from steps.core.declare import artifact, parameter, step
 from steps.core.log import Progress, log
+from steps.core.threads import map_in_threads
 from steps.runbooks.verify_backup.handover import request_file, save_record
 
 READ_BYTES = 1024 * 1024
@@ -80,8 +80,7 @@ def check_objects(bucket: Bucket, folder: str, manifest: Manifest, parallel: int
 
     # Start with the largest files, so that all threads finish at about the same time.
     names = sorted(manifest.files, key=lambda name: manifest.files[name].size, reverse=True)
-    with ThreadPoolExecutor(parallel) as pool:
-        damaged = [damage for damage in pool.map(check_file, names) if damage]
+    damaged = [damage for damage in map_in_threads(check_file, names, parallel) if damage]
     bar.finish()
     unlisted = sorted(set(sizes) - set(manifest.files) - {MANIFEST})
     seconds = round(time.monotonic() - started, 3)

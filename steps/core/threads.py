@@ -1,0 +1,43 @@
+"""Runs a function in several threads, and waits for all of them."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Collection, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from typing import TypeVar
+
+_Item = TypeVar("_Item")
+_Result = TypeVar("_Result")
+
+
+def map_in_threads(
+    function: Callable[[_Item], _Result], items: Collection[_Item], most: int | None = None
+) -> list[_Result]:
+    """Return `function(item)` for each item, in order. Each call has its own thread, with at most `most` at a time."""
+    with ThreadPoolExecutor(most or max(1, len(items))) as pool:
+        return list(pool.map(function, items))
+
+
+def run_workers(work: Callable[[_Item], None], arguments: Collection[_Item], stopped: threading.Event) -> None:
+    """Run `work` for each argument in its own thread. If any thread fails, set `stopped` and raise its error."""
+
+    def run(argument: _Item) -> None:
+        try:
+            work(argument)
+        except BaseException:
+            stopped.set()
+            raise
+
+    map_in_threads(run, arguments)
+
+
+def share_work(work: Callable[[Iterator[_Item]], None], items: Iterable[_Item], workers: int) -> None:
+    """Run `work` in several threads. Each gets an iterator that takes items until none is left or a thread fails."""
+    pending, lock, stopped = iter(items), threading.Lock(), threading.Event()
+
+    def take() -> _Item | None:
+        with lock:
+            return None if stopped.is_set() else next(pending, None)
+
+    run_workers(work, [iter(take, None) for _ in range(workers)], stopped)
