@@ -3,23 +3,19 @@
 from __future__ import annotations
 
 from hera.workflows import CronWorkflow
-from hera.workflows.models import WorkflowTemplateRef
+
+from workflows.building.scheduled import cron_workflow
 
 
 def build() -> CronWorkflow:
     """Return the CronWorkflow, which runs every five minutes without overlapping."""
-    return CronWorkflow(
-        name="reap",
-        schedules=["*/5 * * * *"],
-        timezone="UTC",
-        concurrency_policy="Forbid",
+    return cron_workflow(
+        "reap",
+        template="reap-once",
+        schedule="*/5 * * * *",
+        title="Reap",
+        description="Cleans up after interrupted runs, and sends notifications.",
         starting_deadline_seconds=120,
         successful_jobs_history_limit=1,
         failed_jobs_history_limit=3,
-        workflow_template_ref=WorkflowTemplateRef(name="reap-once"),
-        labels={"app.kubernetes.io/part-of": "tiphys"},
-        annotations={
-            "workflows.argoproj.io/title": "Reap",
-            "workflows.argoproj.io/description": "Cleans up after interrupted runs, and sends notifications.",
-        },
     )

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from hera.workflows import CronWorkflow
-from hera.workflows.models import TTLStrategy, WorkflowTemplateRef
+from hera.workflows.models import TTLStrategy
 
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.orchestration.schedules.idle import IDLE_LABEL, SCHEDULE
-from workflows.building.pack import LINE, TITLE
+from workflows.building.scheduled import cron_workflow
 
 # In Argo Workflows 4.1, `cronworkflow.labels` has a single key, `json`, which holds the labels as bytes.
 # For how Argo builds `cronworkflow.labels`, see `expressionEnv` (workflow/cron) and `removeConflicts` (util/expand).
@@ -25,21 +25,16 @@ def build() -> CronWorkflow:
     would fail to register the schedule after a controller restart (`processNextCronItem` in
     workflow/cron/controller.go).
     """
-    return CronWorkflow(
-        name=SCHEDULE,
-        schedules=["* * * * *"],
-        timezone="UTC",
-        concurrency_policy="Forbid",
+    return cron_workflow(
+        SCHEDULE,
+        template="schedule-binlogs-once",
+        schedule="* * * * *",
+        title="Schedule binlog archives",
+        description=f"Keeps an archiver running for every cluster labelled `{BINLOGS_LABEL}: on`.",
         when=UNLESS_IDLE,
         active_deadline_seconds=300,
         successful_jobs_history_limit=1,
         failed_jobs_history_limit=1,
         ttl_strategy=TTLStrategy(seconds_after_completion=86400),
-        workflow_template_ref=WorkflowTemplateRef(name="schedule-binlogs-once"),
-        labels={"app.kubernetes.io/part-of": "tiphys"},
-        annotations={
-            TITLE: "Schedule binlog archives",
-            LINE: f"Keeps an archiver running for every cluster labelled `{BINLOGS_LABEL}: on`.",
-            "tiphys.dev/cluster-selector": f"{BINLOGS_LABEL}=on",
-        },
+        annotations={"tiphys.dev/cluster-selector": f"{BINLOGS_LABEL}=on"},
     )

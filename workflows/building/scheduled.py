@@ -6,6 +6,8 @@ templates. The CronWorkflows have no `cluster` parameter. Instead, a step lists 
 
 from __future__ import annotations
 
+from typing import Any
+
 from hera.workflows import CronWorkflow, Parameter, WorkflowTemplate
 from hera.workflows.models import WorkflowTemplateRef
 
@@ -13,7 +15,8 @@ from steps.core.declare import StepCommand
 from steps.core.runbook import Declaration
 from steps.runbooks.start_for_clusters.step import start_for_clusters
 from workflows.building import metrics
-from workflows.building.pack import runbook, workflow_parameters
+from workflows.building.containers import PART_OF
+from workflows.building.pack import LINE, TITLE, runbook, workflow_parameters
 
 
 def schedule_template(
@@ -39,34 +42,51 @@ def schedule_template(
     return template
 
 
-def for_clusters(
-    name: str, *, template: str, schedule: str, max_age_hours: int, title: str, description: str
+def cron_workflow(
+    name: str, *, template: str, schedule: str, title: str, description: str, **fields: Any
 ) -> CronWorkflow:
-    """Return a CronWorkflow that runs a template for each cluster that has opted in.
-
-    The CronWorkflow needs no mutex, because each run that it starts takes its own.
+    """Return a CronWorkflow whose runs never overlap.
 
     Args:
         template: Name of the WorkflowTemplate to run.
         schedule: Cron expression, in UTC.
-        max_age_hours: Fail if the newest usable backup or passed verification is older than this. 0 disables the check.
         title: Short title for the Argo UI.
         description: Markdown description for the Argo UI.
+        fields: Other fields of the CronWorkflow.
     """
-    values = {"template": template, "max-age-hours": str(max_age_hours)}
-    descriptions = {each.name: each.help for each in start_for_clusters.parameters}
+    history: dict[str, Any] = {"successful_jobs_history_limit": 3, "failed_jobs_history_limit": 5}
     return CronWorkflow(
         name=name,
         schedules=[schedule],
         timezone="UTC",
         concurrency_policy="Forbid",
+        workflow_template_ref=WorkflowTemplateRef(name=template),
+        labels=dict(PART_OF),
+        annotations={TITLE: title, LINE: description, **fields.pop("annotations", {})},
+        **history | fields,
+    )
+
+
+def for_clusters(
+    name: str, *, template: str, schedule: str, max_age_hours: int, title: str, description: str
+) -> CronWorkflow:
+    """Return a CronWorkflow that runs `template` for each cluster that has opted in. See `cron_workflow`.
+
+    The CronWorkflow needs no mutex, because each run that it starts takes its own.
+
+    Args:
+        max_age_hours: Fail if the newest usable backup or passed verification is older than this. 0 disables the check.
+    """
+    values = {"template": template, "max-age-hours": str(max_age_hours)}
+    descriptions = {each.name: each.help for each in start_for_clusters.parameters}
+    return cron_workflow(
+        name,
+        template="start-for-clusters",
+        schedule=schedule,
+        title=title,
+        description=description,
         # After a controller outage, start a missed run up to three hours late.
         # A late start cannot run the template twice in one day for a cluster, because run names include the date.
         starting_deadline_seconds=3 * 3600,
-        successful_jobs_history_limit=3,
-        failed_jobs_history_limit=5,
-        workflow_template_ref=WorkflowTemplateRef(name="start-for-clusters"),
         arguments=[Parameter(name=key, value=value, description=descriptions[key]) for key, value in values.items()],
-        labels={"app.kubernetes.io/part-of": "tiphys"},
-        annotations={"workflows.argoproj.io/title": title, "workflows.argoproj.io/description": description},
     )
