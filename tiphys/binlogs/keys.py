@@ -11,6 +11,7 @@ from datetime import UTC
 from decimal import Decimal, InvalidOperation
 
 from steps.clients.mysql.binlog.row_images import Row
+from steps.clients.mysql.option_file import without_quotes
 from steps.core.parameters.times import InvalidTime, parse_timestamp
 from tiphys.binlogs import table_layout as types
 from tiphys.binlogs.cells import UTC_SUFFIX, binary_string, decode
@@ -64,7 +65,7 @@ def _values(key: str, layout: Layout) -> dict[int, str]:
     for candidate in (parts, [key]):
         pairs = [(name.strip(" `").lower(), sign, value) for name, sign, value in (p.partition("=") for p in candidate)]
         if pairs and all(sign and name in positions for name, sign, _ in pairs):
-            return {positions[name]: _unquoted(value) for name, _, value in pairs}
+            return {positions[name]: without_quotes(value) for name, _, value in pairs}
     if not layout.source:
         raise UnusableKey(
             f"its primary key is unknown ({layout.problem}). Specify the column by position, such as --key @1=4711."
@@ -72,14 +73,14 @@ def _values(key: str, layout: Layout) -> dict[int, str]:
     if not layout.key:
         raise UnusableKey(f"it has no primary key. Specify a column, such as --key {layout.fields[0].name}=4711.")
     if len(layout.key) == 1:
-        return {layout.key[0]: _unquoted(key)}
+        return {layout.key[0]: without_quotes(key)}
     if len(parts) != len(layout.key):
         names = [layout.fields[at].name for at in layout.key]
         raise UnusableKey(
             f"its primary key is ({', '.join(names)}). Specify {len(names)} values separated by commas, or one "
             f"column, such as --key {names[0]}=4711."
         )
-    return dict(zip(layout.key, map(_unquoted, parts), strict=True))
+    return dict(zip(layout.key, map(without_quotes, parts), strict=True))
 
 
 def _split(key: str) -> list[str]:
@@ -92,15 +93,11 @@ def _split(key: str) -> list[str]:
         return [key]
 
 
-def _unquoted(text: str) -> str:
-    return text[1:-1] if len(text) > 1 and text[0] == text[-1] and text[0] in "'\"" else text
-
-
 def value_test(text: str, field: Field) -> Callable[[bytes | None], bool]:
     """Return a function that compares a stored value with `text`. An unquoted NULL matches only NULL."""
     if text.upper() == "NULL":
         return lambda stored: stored is None
-    test = _test(_unquoted(text), field)
+    test = _test(without_quotes(text), field)
     return lambda stored: stored is not None and test(stored)
 
 

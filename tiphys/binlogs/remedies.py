@@ -11,9 +11,10 @@ from rich.cells import cell_len
 
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
+from steps.core.report.text import WIDTH
 from tiphys.binlogs.filters import ROW_KINDS
 from tiphys.binlogs.summary import Summary
-from tiphys.binlogs.text import COLUMNS, wrap
+from tiphys.binlogs.text import wrap
 
 
 class Remedy(NamedTuple):
@@ -31,12 +32,12 @@ def command_lines(words: Sequence[str]) -> Iterator[str]:
     """Wrap a shell command. Words are kept whole, except for a GTID set that is longer than a line."""
     line = f"  {words[0]}"
     for word in words[1:]:
-        if cell_len(f"{line} {word} \\") > COLUMNS:
+        if cell_len(f"{line} {word} \\") > WIDTH:
             yield f"{line} \\"
             line = "   "
         line += f" {word}"
         # The shell joins these lines into one word, so they cannot be indented.
-        while word.startswith("-p gtid=") and len(line) > COLUMNS - 2 and (end := line.rfind(":", 1, COLUMNS - 1)) > 0:
+        while word.startswith("-p gtid=") and len(line) > WIDTH - 2 and (end := line.rfind(":", 1, WIDTH - 1)) > 0:
             yield f"{line[:end]}\\"
             line = line[end:]
     yield line

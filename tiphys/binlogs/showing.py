@@ -10,13 +10,13 @@ from rich.cells import cell_len, chop_cells
 from steps.backups.binlogs.archive.documents import iso
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.tokens import Name
-from steps.core.report.text import counted
+from steps.core.report.text import WIDTH, counted
 from tiphys.binlogs.cells import Bare, Value
 from tiphys.binlogs.listing import change_lines, transaction_values
 from tiphys.binlogs.row_search import RowSearch, ShownRow
 from tiphys.binlogs.summary import Summary
 from tiphys.binlogs.table_layout import ENUM, SET, Layout
-from tiphys.binlogs.text import COLUMNS, printable, quoted_lines, wrap
+from tiphys.binlogs.text import printable, quoted_lines, wrap
 
 MAX_VALUE_CHARACTERS = 300
 _MAX_NAME_WIDTH = 24
@@ -101,7 +101,7 @@ def _row_lines(row: ShownRow) -> Iterator[str]:
     before, after = row.before or {}, row.after or {}
     names = [field.name for field in row.layout.fields if field.name in before or field.name in after]
     width = min(max((cell_len(printable(name)) for name in names), default=0), _MAX_NAME_WIDTH)
-    room = COLUMNS - width - 6
+    room = WIDTH - width - 6
     for name in names:
         texts = [_text(before[name] if name in before else after[name])]
         if name in row.changed:
@@ -109,7 +109,7 @@ def _row_lines(row: ShownRow) -> Iterator[str]:
             texts = [" ".join(texts)] if cell_len(" ".join(texts)) <= room else texts
         label = f"  {'*' if name in row.changed else ' '} {printable(name)}"
         if cell_len(label) > width + 4:
-            yield from chop_cells(label, COLUMNS)
+            yield from chop_cells(label, WIDTH)
             label = ""
         for line in (line for text in texts for line in chop_cells(text, room)):
             yield label + " " * (width + 6 - cell_len(label)) + line

@@ -7,7 +7,7 @@ import textwrap
 
 from rich.cells import chop_cells
 
-COLUMNS = 80
+from steps.core.report.text import WIDTH
 
 
 def wrap(text: str, first: str = "", rest: str | None = None) -> list[str]:
@@ -15,7 +15,7 @@ def wrap(text: str, first: str = "", rest: str | None = None) -> list[str]:
     spaced = re.sub(r"[ \t\r\n]+", " ", text)
     return textwrap.wrap(
         printable(spaced),
-        COLUMNS,
+        WIDTH,
         initial_indent=first,
         subsequent_indent=" " * len(first) if rest is None else rest,
         break_long_words=False,
@@ -32,4 +32,4 @@ def quoted_lines(sql: str) -> list[str]:
     """Wrap a statement into lines that are prefixed with `|`. Words that are too long for a line are split."""
     bar = "    | "
     lines = (line.removeprefix(bar) for line in wrap(sql, bar, bar))
-    return [bar + part for line in lines for part in chop_cells(line, COLUMNS - len(bar))]
+    return [bar + part for line in lines for part in chop_cells(line, WIDTH - len(bar))]

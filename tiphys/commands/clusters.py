@@ -24,8 +24,9 @@ def clusters(cluster: Cluster, everywhere: bool, as_json: bool, endpoint: str | 
     Each row shows the result and age of the last check, the last backup, verification and drill, and the period that
     can be recovered with binlogs. A value that cannot be read is shown as unknown, with a note.
     """
+    from steps.core.report.text import wrapped
     from tiphys.fleet.survey import survey
-    from tiphys.fleet.table import lines, wrapped
+    from tiphys.fleet.table import lines
 
     now = datetime.now(UTC)
     # Disable garbage collection to save time, since most objects that the S3 clients allocate are long-lived.

@@ -7,7 +7,7 @@ from datetime import datetime
 from textwrap import wrap
 
 from steps.cluster.health.finding import UNKNOWN, first
-from steps.core.report.text import WIDTH
+from steps.core.report.text import WIDTH, wrapped
 from tiphys.fleet.row import Result, Row
 from tiphys.runs.backups import age
 
@@ -34,10 +34,6 @@ def lines(rows: Sequence[Row], notes: Sequence[str], now: datetime, *, with_name
             subjects.setdefault(note, []).append(name)
     texts = [*notes, *(f"{first(affected)}: {note}" for note, affected in subjects.items())]
     return [*table, "", LEGEND, *([""] if texts else []), *(line for text in texts for line in wrapped(text))]
-
-
-def wrapped(text: str) -> list[str]:
-    return wrap(text, WIDTH, subsequent_indent="  ", break_on_hyphens=False)
 
 
 def _cells(row: Row, now: datetime) -> tuple[str, ...]:

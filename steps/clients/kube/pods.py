@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
-from typing import Any
 
 from steps.clients.kube.api import Object
 
@@ -17,9 +16,14 @@ def is_ready(pod: Object) -> bool:
     return not is_terminating(pod) and has_condition(pod, "Ready")
 
 
+def conditions(obj: Object) -> dict[str, Object]:
+    """Return the conditions in an object's status, by type."""
+    return {condition["type"]: condition for condition in (obj.get("status") or {}).get("conditions") or []}
+
+
 def has_condition(pod: Object, kind: str) -> bool:
     """Return whether a pod's condition of the given type is true."""
-    return _condition(pod, kind).get("status") == "True"
+    return conditions(pod).get(kind, {}).get("status") == "True"
 
 
 def is_terminating(pod: Object) -> bool:
@@ -60,7 +64,7 @@ def why_not_ready(pod: Object) -> str:
     if is_terminating(pod):
         return "is being deleted"
     status = pod.get("status", {})
-    scheduled = _condition(pod, "PodScheduled")
+    scheduled = conditions(pod).get("PodScheduled", {})
     if scheduled.get("status") == "False":
         return f"is not scheduled: {scheduled.get('message') or scheduled.get('reason')}"
     containers = _containers(status)
@@ -115,8 +119,3 @@ def _containers(status: Object) -> list[Object]:
 def _describe_waiting(container: Object) -> str:
     waiting = container["state"]["waiting"]
     return f"container {container['name']} is waiting: {waiting.get('reason')} {waiting.get('message', '')}".strip()
-
-
-def _condition(pod: Object, kind: str) -> dict[str, Any]:
-    conditions = [c for c in pod.get("status", {}).get("conditions") or [] if c.get("type") == kind]
-    return dict(conditions[0]) if conditions else {}

@@ -12,8 +12,9 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.cordon import is_cordoned
+from steps.clients.kube.pods import has_condition
 
-_BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")
+BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")
 CORDON_TAINT = "node.kubernetes.io/unschedulable"
 
 
@@ -69,9 +70,7 @@ def schedulable_nodes(pod: Object, nodes: Sequence[Object], volumes: Volumes) ->
 
 def is_schedulable(node: Object) -> bool:
     """Return whether a node is Ready and not cordoned."""
-    conditions = (node.get("status") or {}).get("conditions") or []
-    ready = any(condition.get("type") == "Ready" and condition.get("status") == "True" for condition in conditions)
-    return ready and not is_cordoned(node)
+    return has_condition(node, "Ready") and not is_cordoned(node)
 
 
 def selector_matches(selector: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
@@ -87,7 +86,7 @@ def _can_schedule(pod: Object, node: Object, volumes: Volumes) -> bool:
     if any(labels.get(key) != value for key, value in (pod["spec"].get("nodeSelector") or {}).items()):
         return False
     for taint in (node.get("spec") or {}).get("taints") or []:
-        if taint.get("effect") in _BLOCKING_EFFECTS and taint["key"] != CORDON_TAINT and not _tolerates(pod, taint):
+        if taint.get("effect") in BLOCKING_EFFECTS and taint["key"] != CORDON_TAINT and not tolerates(pod, taint):
             return False
     affinity = (pod["spec"].get("affinity") or {}).get("nodeAffinity") or {}
     selectors = [affinity.get("requiredDuringSchedulingIgnoredDuringExecution")]
@@ -133,7 +132,7 @@ def _requirement_matches(requirement: Mapping[str, Any], labels: Mapping[str, st
             return False
 
 
-def _tolerates(pod: Object, taint: Object) -> bool:
+def tolerates(pod: Object, taint: Object) -> bool:
     for toleration in pod["spec"].get("tolerations") or []:
         if toleration.get("effect") and toleration["effect"] != taint.get("effect"):
             continue

@@ -107,7 +107,7 @@ def read(text: str, section: str = "") -> list[Line]:
         written = name.strip().replace("-", "_").lower()
         name = written.removeprefix("loose_")
         name = _VARIABLES.get(name, name)
-        text_value = _unquoted(value.strip()) if equals else None
+        text_value = without_quotes(value.strip()) if equals else None
         lines.append(Line(raw, section, name=name, value=text_value, loose=name != "" and written.startswith("loose_")))
     return lines
 
@@ -129,7 +129,7 @@ def _quoted(value: str) -> str:
     return f"{mark}{value}{mark}" if "#" in value or value != value.strip() else value
 
 
-def _unquoted(value: str) -> str:
+def without_quotes(value: str) -> str:
     return value[1:-1] if len(value) > 1 and value[0] == value[-1] and value[0] in "'\"" else value
 
 

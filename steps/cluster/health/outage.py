@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.pods import abandoning_finalizers, is_ready, is_terminating, name_of
+from steps.clients.kube.pods import abandoning_finalizers, conditions, is_ready, is_terminating, name_of
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
 from steps.cluster.spec.innodbcluster import pod_name
@@ -107,11 +107,11 @@ def explain_outage(
 
 def _why_cut_off(pod: Object) -> str:
     """Describe a server that does not respond but might still be running. Return "" for any other server."""
-    name, conditions = name_of(pod), _conditions(pod)
-    others = [condition["status"] for kind, condition in conditions.items() if kind != "Ready"]
-    containers_are_ready = lookup(conditions, "ContainersReady", "status") == "True"
+    name, by_type = name_of(pod), conditions(pod)
+    others = [condition["status"] for kind, condition in by_type.items() if kind != "Ready"]
+    containers_are_ready = lookup(by_type, "ContainersReady", "status") == "True"
     # If a node stops reporting, Kubernetes changes the condition Ready of its pods and leaves the others as they were.
-    if containers_are_ready and lookup(conditions, "Ready", "status") != "True" and set(others) == {"True"}:
+    if containers_are_ready and lookup(by_type, "Ready", "status") != "True" and set(others) == {"True"}:
         return f"{name} is on the node {lookup(pod, 'spec', 'nodeName')}, which is unreachable"
     if containers_are_ready and not is_terminating(pod):
         return f"{name} is running but does not respond, so it hangs or is cut off from the network"
@@ -124,16 +124,16 @@ def _why_stopped(pod: Object, now: datetime, cause: str = "") -> str:
     Args:
         cause: The reason why the server failed to start, if its log shows one.
     """
-    name, conditions = name_of(pod), _conditions(pod)
+    name, by_type = name_of(pod), conditions(pod)
     if is_terminating(pod):
         return f"{name} is stuck in Terminating" if abandoning_finalizers(pod, now) else ""
-    if lookup(conditions, "PodScheduled", "reason") == "Unschedulable":
+    if lookup(by_type, "PodScheduled", "reason") == "Unschedulable":
         return f"{name} cannot be scheduled on any node (see kubectl describe pod {name})"
     for key in ("initContainerStatuses", "containerStatuses"):
         for container in lookup(pod, "status", key) or []:
             if failure := _start_failure(name, container, cause):
                 return f"{name} cannot start: {failure}"
-    since = parse_time(lookup(conditions, "ContainersReady", "lastTransitionTime"))
+    since = parse_time(lookup(by_type, "ContainersReady", "lastTransitionTime"))
     if since and now - since > timedelta(minutes=OVERDUE_MINUTES):
         return f"{name} has not finished starting after {int((now - since).total_seconds() // 60)} minutes"
     return ""
@@ -166,7 +166,3 @@ def _data_obstacles(executed: Mapping[str, GtidSet]) -> list[str]:
     if not any(all(own.contains(other) for other in histories.values()) for own in histories.values()):
         obstacles.append(f"none of {', '.join(histories)} has all the transactions of the others")
     return obstacles
-
-
-def _conditions(pod: Object) -> dict[str, Object]:
-    return {condition["type"]: condition for condition in lookup(pod, "status", "conditions") or []}

@@ -11,6 +11,7 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.cluster.resource import Cluster
 from steps.core.log import log
+from steps.core.report.text import WIDTH
 
 ARGO_CD, FLUX, HELM = "Argo CD", "Flux", "Helm"
 OUTPUT_HELP = "The change to make in Git if Argo CD, Flux or Helm manages the cluster. Otherwise empty."
@@ -25,7 +26,6 @@ _HIDDEN = "<hidden>"
 _SECRET_SETTING = re.compile(
     r"(?im)^([ \t#;]*[\w.-]*(?:password|pwd|secret|token)[ \t]*=[ \t]*)(?!(?:on|off|true|false|0|1)[ \t]*$)\S.*$"
 )
-_WIDTH = 80
 
 
 @dataclass(frozen=True)
@@ -108,7 +108,7 @@ def announce(cluster: Cluster, spec: Mapping[str, Any], advice: str = "") -> str
     patch = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "metadata": {"name": name}, "spec": spec}
     manifest, values = _as_yaml(patch), _as_yaml(chart_values(spec))
     log("git-change-needed", message=warning, patch=manifest, values=values)
-    lines = textwrap.wrap(warning, _WIDTH, break_on_hyphens=False)
+    lines = textwrap.wrap(warning, WIDTH, break_on_hyphens=False)
     lines += ["As a patch for the manifest:", textwrap.indent(manifest, "  ")]
     if values:
         lines += ["As values for Oracle's chart mysql-innodbcluster:", textwrap.indent(values, "  ")]

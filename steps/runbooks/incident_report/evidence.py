@@ -182,7 +182,3 @@ def container_runs(pod: Object) -> Iterator[tuple[ContainerRun, bool, Object | N
         yield run, False, state.get("terminated")
         if last:
             yield replace(run, number=run.number - 1), True, last
-
-
-def conditions(obj: Object) -> dict[str, Object]:
-    return {condition["type"]: condition for condition in lookup(obj, "status", "conditions") or []}

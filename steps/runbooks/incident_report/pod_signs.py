@@ -8,12 +8,12 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.pods import name_of
+from steps.clients.kube.pods import conditions, name_of
 from steps.cluster.operator.names import data_claim
 from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 from steps.runbooks.incident_report import error_log, log_signs
-from steps.runbooks.incident_report.evidence import SERVER, Evidence, conditions, container_runs, event_time
+from steps.runbooks.incident_report.evidence import SERVER, Evidence, container_runs, event_time
 from steps.runbooks.incident_report.signs import Kind, Sign, within
 
 STOP_SECONDS = 180

@@ -7,13 +7,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from steps.clients.kube.pods import name_of
+from steps.clients.kube.pods import conditions, name_of
 from steps.cluster.operator import log as operator_log
 from steps.cluster.operator.diagnostics import log_message
 from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 from steps.runbooks.incident_report import error_log
-from steps.runbooks.incident_report.evidence import Evidence, conditions, container_runs, event_time
+from steps.runbooks.incident_report.evidence import Evidence, container_runs, event_time
 from steps.runbooks.incident_report.pod_signs import describe_exit
 
 BAD, NOTE, GOOD, ROUTINE = "bad", "note", "good", "routine"

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from zlib import crc32
 
 from steps.clients.mysql.binlog.events import HEADER, CorruptBinlog, Event, event_body, packed_integer
-from steps.clients.mysql.binlog.row_images import END_OF_STATEMENT, NO_FOREIGN_KEY_CHECKS, Image
+from steps.clients.mysql.binlog.row_images import END_OF_STATEMENT, NO_FOREIGN_KEY_CHECKS, Image, packed
 from steps.clients.mysql.binlog.rows import ROW_EVENTS, TABLE_MAP, Width
 
 INSERT, UPDATE, DELETE = 30, 31, 32
@@ -74,10 +74,6 @@ class Projection:
 
 def bitmap(positions: Iterable[int], size: int) -> bytes:
     return sum(1 << position for position in positions).to_bytes((size + 7) // 8, "little")
-
-
-def packed(number: int) -> bytes:
-    return bytes([number]) if number < 251 else b"\xfc" + number.to_bytes(2, "little")
 
 
 def whole_event(event: Event) -> Event:

@@ -9,12 +9,13 @@ from collections.abc import Iterator, Sequence
 
 import mysql.connector
 
+from steps.clients.mysql.binlog.row_images import packed
 from steps.clients.mysql.binlog.rows import PARTIAL_UPDATE
 from steps.clients.mysql.connection import quoted
 from steps.clients.mysql.tokens import Name
 from steps.cluster.work_tables import SCHEMA
 from steps.runbooks.undo_transaction.definitions import Column
-from steps.runbooks.undo_transaction.images import INSERT, EventWriter, Projection, bitmap, packed
+from steps.runbooks.undo_transaction.images import INSERT, EventWriter, Projection, bitmap
 from steps.runbooks.undo_transaction.server import Server
 from steps.runbooks.undo_transaction.store import Change, Table
 

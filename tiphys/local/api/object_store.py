@@ -11,6 +11,7 @@ import logging
 import os
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -103,14 +104,10 @@ class ArtifactStore:
         return s3_client(self.endpoint, *keys, self.region, tries=2, connect_seconds=3, read_seconds=60)
 
 
-_clients: dict[ArtifactStore, Any] = {}
-
-
+@cache
 def _client(store: ArtifactStore) -> Any:
     """Return a cached client for `store`. Clients are thread-safe and slow to create."""
-    if store not in _clients:
-        _clients[store] = store.client()
-    return _clients[store]
+    return store.client()
 
 
 def log_only(sentence: str) -> None:

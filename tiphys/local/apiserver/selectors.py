@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from steps.core.documents import lookup
 from tiphys.local.api.label_selectors import selects
 from tiphys.local.api.registry import Kind
 from tiphys.local.apiserver.errors import bad_request
@@ -127,9 +128,7 @@ def fields_match(kind: Kind, text: str) -> Predicate | None:
 
 def _field(path: list[str], is_equal: bool, value: str) -> Predicate:
     def check(obj: dict[str, Any]) -> bool:
-        field: Any = obj
-        for step in path:
-            field = field.get(step) if isinstance(field, dict) else None
+        field = lookup(obj, *path)
         if isinstance(field, dict):  # A field selector on an Event's `source` is matched against `source.component`.
             field = field.get("component")
         text = "" if field is None else str(field).lower() if isinstance(field, bool) else str(field)

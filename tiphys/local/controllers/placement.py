@@ -14,12 +14,12 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.quantities import amount
+from steps.clients.kube.scheduling import BLOCKING_EFFECTS, tolerates
 from steps.core.documents import lookup
 from tiphys.local.api.label_selectors import requirement_met, selects
 from tiphys.local.api.objects import condition, controller_of, is_deleted, is_finished, labels
 
 HOSTNAME = "kubernetes.io/hostname"
-_EFFECTS = ("NoSchedule", "NoExecute")
 
 
 @dataclass(frozen=True)
@@ -60,19 +60,6 @@ def place(pod: Object, nodes: Sequence[Object], pods: Iterable[Object], claims: 
     return Decision(min(candidates, key=lambda node: _rank(pod, node, nodes, running))["metadata"]["name"])
 
 
-def tolerates(pod: Object, taint: Object) -> bool:
-    for item in pod["spec"].get("tolerations") or []:
-        if item.get("effect") and item["effect"] != taint.get("effect"):
-            continue
-        exists = item.get("operator", "Equal") == "Exists"
-        if not item.get("key"):
-            if exists:
-                return True
-        elif item["key"] == taint["key"] and (exists or item.get("value", "") == taint.get("value", "")):
-            return True
-    return False
-
-
 def _claims_problem(pod: Object, claims: Mapping[str, Object]) -> str:
     for volume in pod["spec"].get("volumes") or []:
         name = (volume.get("persistentVolumeClaim") or {}).get("claimName")
@@ -96,7 +83,7 @@ def _refusal(pod: Object, node: Object, nodes: Sequence[Object], running: Sequen
         return "node(s) were not ready"
     for taint in (node.get("spec") or {}).get("taints") or []:
         # Skip the `unschedulable` taint, because this function has already checked whether the node is cordoned.
-        if taint.get("effect") in _EFFECTS and taint["key"] != cordon["key"] and not tolerates(pod, taint):
+        if taint.get("effect") in BLOCKING_EFFECTS and taint["key"] != cordon["key"] and not tolerates(pod, taint):
             return f"node(s) had untolerated taint {{{taint['key']}: {taint.get('value', '')}}}"
     if not _node_matches(pod, node):
         return "node(s) didn't match Pod's node affinity/selector"

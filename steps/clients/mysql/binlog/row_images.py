@@ -97,7 +97,7 @@ def write_rows(like: Event, table: TableMap, rows: Sequence[Row], checksum_bytes
     """Encode `rows` as a row event with the type, table ID and flags of `like`. All rows must have the same columns."""
     positions = range(len(table.types))
     documents = [position for position in positions if table.types[position] == JSON]
-    parts = [like.data[HEADER.size : _FLAGS.stop], b"\2\0" * (like.type >= _FIRST_V2_EVENT), _packed(len(positions))]
+    parts = [like.data[HEADER.size : _FLAGS.stop], b"\2\0" * (like.type >= _FIRST_V2_EVENT), packed(len(positions))]
     parts += [_bitmap([at in image for at in positions]) for image in rows[0][:2] if image is not None]
     for row in rows:
         parts += _image_parts(row.before)
@@ -123,8 +123,8 @@ def rearrange_map(
     metadata = b"".join(
         empty_metadata(added[at]) if source is None else table.metadata[source] for at, source in enumerate(sources)
     )
-    names = [_packed(len(name.encode())) + name.encode() + b"\0" for name in (table.schema, table.table)]
-    parts = [event.data[HEADER.size : _FLAGS.stop], *names, _packed(len(types)), types, _packed(len(metadata))]
+    names = [packed(len(name.encode())) + name.encode() + b"\0" for name in (table.schema, table.table)]
+    parts = [event.data[HEADER.size : _FLAGS.stop], *names, packed(len(types)), types, packed(len(metadata))]
     return new_event(event, b"".join([*parts, metadata, _bitmap([True] * len(types))]), checksum_bytes)
 
 
@@ -137,5 +137,5 @@ def _bitmap(bits: Sequence[bool]) -> bytes:
     return sum(bit << index for index, bit in enumerate(bits)).to_bytes((len(bits) + 7) // 8, "little")
 
 
-def _packed(number: int) -> bytes:
+def packed(number: int) -> bytes:
     return bytes([number]) if number < 251 else b"\xfc" + number.to_bytes(2, "little")
