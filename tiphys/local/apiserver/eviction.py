@@ -11,7 +11,7 @@ from tiphys.local.api.errors import ApiError
 from tiphys.local.api.objects import is_ready
 from tiphys.local.api.registry import by_plural
 from tiphys.local.api.timestamps import now
-from tiphys.local.apiserver.errors import Cause, bad_request, conflict, not_allowed, not_found, too_many_requests
+from tiphys.local.apiserver.errors import Cause, bad_request, conflict, not_allowed, too_many_requests
 from tiphys.local.apiserver.lifecycle import DeleteOptions, Lifecycle, copy_of
 from tiphys.local.apiserver.requests import Target, as_object, is_dry_run, read_body
 from tiphys.local.apiserver.selectors import selector_matches
@@ -47,9 +47,7 @@ def evict(lifecycle: Lifecycle, namespace: str, name: str, options: DeleteOption
             the pod.
     """
     store = lifecycle.store
-    pod = store.get(PODS, namespace, name)
-    if pod is None:
-        raise not_found(PODS, name)
+    pod = store.require(PODS, namespace, name)
     if options.uid and options.uid != pod.obj["metadata"]["uid"]:
         raise conflict(PODS, name, f"Precondition failed: UID in precondition: {options.uid}")
     budget = None if _is_exempt(pod.obj) else _budget_of(lifecycle, pod)
@@ -128,9 +126,7 @@ async def handle_binding(request: web.Request, target: Target, lifecycle: Lifecy
     if not node:
         raise bad_request("the Binding must specify a node in target.name")
     name = target.name or ""
-    record = lifecycle.store.get(PODS, target.namespace, name)
-    if record is None:
-        raise not_found(PODS, name)
+    record = lifecycle.store.require(PODS, target.namespace, name)
     if record.obj["spec"].get("nodeName"):
         raise conflict(PODS, name, f'pod {name} is already assigned to node "{record.obj["spec"]["nodeName"]}"')
     if record.obj["metadata"].get("deletionTimestamp"):

@@ -25,7 +25,7 @@ from aiohttp import WSMsgType, web
 
 from tiphys.local.api.errors import ApiError
 from tiphys.local.apiserver.containers import select_container, status_of
-from tiphys.local.apiserver.errors import bad_request, not_allowed, not_found
+from tiphys.local.apiserver.errors import bad_request, not_allowed
 from tiphys.local.apiserver.requests import Target, is_true
 from tiphys.local.apiserver.store import Store
 from tiphys.local.process.launch import Launch, LaunchError, exec_launch
@@ -45,10 +45,7 @@ async def handle_exec(request: web.Request, target: Target, store: Store, home: 
     """Run a command in a container and connect its streams to the client."""
     if request.method not in ("GET", "POST"):
         raise not_allowed()
-    record = store.get(target.kind, target.namespace, target.name or "")
-    if record is None:
-        raise not_found(target.kind, target.name or "")
-    pod = record.obj
+    pod = store.require(target.kind, target.namespace, target.name or "").obj
     container = select_container(pod, request.query.get("container", ""))
     argv = request.query.getall("command", [])
     if not argv:

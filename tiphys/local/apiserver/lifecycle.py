@@ -11,7 +11,7 @@ from tiphys.local.api.registry import Kind, by_plural
 from tiphys.local.api.timestamps import format_time
 from tiphys.local.apiserver import defaults, validation
 from tiphys.local.apiserver.claim_resize import check_resize
-from tiphys.local.apiserver.errors import already_exists, bad, bad_request, conflict, forbidden, invalid, not_found
+from tiphys.local.apiserver.errors import already_exists, bad, bad_request, conflict, forbidden, invalid
 from tiphys.local.apiserver.metadata import carry_over, metadata_errors, name_from, stamp_new
 from tiphys.local.apiserver.store import Record, Store
 from tiphys.local.apiserver.validation import type_errors
@@ -101,9 +101,7 @@ class Lifecycle:
         Raises:
             ApiError: 404 if the object does not exist, 409 if it was modified concurrently, or 422 if it is invalid.
         """
-        record = self.store.get(kind, namespace, name)
-        if record is None:
-            raise not_found(kind, name)
+        record = self.store.require(kind, namespace, name)
         meta = _check_identity(kind, namespace, name, new)
         _check_shape(kind, new)
         if kind.custom and not patched and not meta.get("resourceVersion"):
@@ -141,9 +139,7 @@ class Lifecycle:
         Raises:
             ApiError: 404 if the object does not exist, or 409 if a precondition fails.
         """
-        record = self.store.get(kind, namespace, name)
-        if record is None:
-            raise not_found(kind, name)
+        record = self.store.require(kind, namespace, name)
         old_meta = record.obj["metadata"]
         if options.uid and options.uid != old_meta["uid"]:
             message = f"Precondition failed: UID in precondition: {options.uid}, UID in object meta: {old_meta['uid']}"
@@ -181,9 +177,7 @@ class Lifecycle:
         return Deleted(new if dry else self.store.put(kind, new).obj, False)
 
     def _check_namespace(self, kind: Kind, namespace: str, meta: dict[str, Any]) -> None:
-        record = self.store.get(NAMESPACES, None, namespace)
-        if record is None:
-            raise not_found(NAMESPACES, namespace)
+        record = self.store.require(NAMESPACES, None, namespace)
         if record.obj["metadata"].get("deletionTimestamp"):
             message = f"unable to create new content in namespace {namespace} because it is being terminated"
             raise forbidden(kind, str(meta.get("name", "")), message)

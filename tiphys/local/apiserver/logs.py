@@ -11,7 +11,7 @@ from aiohttp import web
 
 from tiphys.local.api.errors import ApiError
 from tiphys.local.apiserver.containers import log_file, select_container, status_of
-from tiphys.local.apiserver.errors import bad_request, not_allowed, not_found
+from tiphys.local.apiserver.errors import bad_request, not_allowed
 from tiphys.local.apiserver.requests import Target, is_true, whole_number
 from tiphys.local.apiserver.store import Store
 
@@ -28,10 +28,7 @@ async def handle_log(request: web.Request, target: Target, store: Store, home: P
             raise bad_request(
                 f"{name} is not supported because the local kubelet does not record timestamps or streams for log lines"
             )
-    record = store.get(target.kind, target.namespace, target.name or "")
-    if record is None:
-        raise not_found(target.kind, target.name or "")
-    pod = record.obj
+    pod = store.require(target.kind, target.namespace, target.name or "").obj
     container = select_container(pod, request.query.get("container", ""))
     previous = is_true(request, "previous")
     follow = is_true(request, "follow") and not previous

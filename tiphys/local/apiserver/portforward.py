@@ -11,7 +11,7 @@ from contextlib import closing, suppress
 
 from aiohttp import WSMsgType, web
 
-from tiphys.local.apiserver.errors import bad_request, not_found
+from tiphys.local.apiserver.errors import bad_request
 from tiphys.local.apiserver.requests import Target, whole_number
 from tiphys.local.apiserver.store import Store
 
@@ -21,9 +21,7 @@ _CHUNK_SIZE = 64 * 1024
 
 async def handle_port_forward(request: web.Request, target: Target, store: Store) -> web.StreamResponse:
     """Connect the client to a port of a pod."""
-    record = store.get(target.kind, target.namespace, target.name or "")
-    if record is None:
-        raise not_found(target.kind, target.name or "")
+    record = store.require(target.kind, target.namespace, target.name or "")
     if not (address := (record.obj.get("status") or {}).get("podIP")):
         raise bad_request(f'pod "{target.name}" is not running')
     port, socket = whole_number(request, "ports") or 0, web.WebSocketResponse(protocols=["v4.channel.k8s.io"])

@@ -7,7 +7,7 @@ from typing import Any
 from aiohttp import web
 
 from tiphys.local.apiserver import patches
-from tiphys.local.apiserver.errors import bad, conflict, invalid, not_allowed, not_found
+from tiphys.local.apiserver.errors import bad, conflict, invalid, not_allowed
 from tiphys.local.apiserver.lifecycle import Lifecycle, copy_of
 from tiphys.local.apiserver.requests import Target, as_object, is_dry_run, read_body
 from tiphys.local.apiserver.selectors import selector_text
@@ -32,9 +32,7 @@ def scale_of(obj: dict[str, Any]) -> dict[str, Any]:
 async def handle_scale(request: web.Request, target: Target, lifecycle: Lifecycle) -> web.Response:
     kind, name = target.kind, target.name or ""
     body = await read_body(request) if request.method in ("PUT", "PATCH") else None
-    record = lifecycle.store.get(kind, target.namespace, name)
-    if record is None:
-        raise not_found(kind, name)
+    record = lifecycle.store.require(kind, target.namespace, name)
     if request.method == "GET":
         return answer(scale_of(record.obj))
     if request.method == "PUT":

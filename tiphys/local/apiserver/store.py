@@ -18,7 +18,7 @@ from typing import Any
 
 from tiphys.local.api.informer import Key, key_of
 from tiphys.local.api.registry import KINDS, Kind
-from tiphys.local.apiserver.errors import expired
+from tiphys.local.apiserver.errors import expired, not_found
 
 HISTORY = 4096
 """Number of changes to keep per resource, so that watches can resume.
@@ -97,6 +97,13 @@ class Store:
 
     def get(self, kind: Kind, namespace: str | None, name: str) -> Record | None:
         return self._objects[kind.qualified].get((namespace or "", name))
+
+    def require(self, kind: Kind, namespace: str | None, name: str) -> Record:
+        """Return an object. Raise a 404 ApiError if it does not exist."""
+        record = self.get(kind, namespace, name)
+        if record is None:
+            raise not_found(kind, name)
+        return record
 
     def list_records(self, kind: Kind, namespace: str | None = None) -> list[Record]:
         """Return the objects in a namespace, or in all namespaces, sorted by namespace and name."""

@@ -45,9 +45,7 @@ class Verbs:
         raise not_allowed()
 
     def _get(self, request: web.Request, target: Target) -> web.Response:
-        record = self._store.get(target.kind, target.namespace, target.name or "")
-        if record is None:
-            raise not_found(target.kind, target.name or "")
+        record = self._store.require(target.kind, target.namespace, target.name or "")
         return listing.get_object(request, target.kind, record)
 
     async def _create(self, request: web.Request, target: Target) -> web.Response:
