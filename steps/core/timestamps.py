@@ -16,6 +16,12 @@ def parse_time(text: object) -> datetime | None:
     return parsed.astimezone(UTC) if parsed.tzinfo else parsed.replace(tzinfo=UTC)
 
 
+def require_time(text: str) -> datetime:
+    """Parse an ISO 8601 time and keep its offset. The default time zone is UTC. Raise ValueError if it is invalid."""
+    parsed = datetime.fromisoformat(text)
+    return parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)
+
+
 def format_time(time: datetime) -> str:
     """Format a time in UTC, as it appears in logs, outputs and locks."""
     return time.astimezone(UTC).isoformat(timespec="seconds").replace("+00:00", "Z")

@@ -11,9 +11,9 @@ from steps.backups.binlogs.archive.layout import Extent
 from steps.backups.binlogs.archive.spans import Span, recoverable_spans, span_of
 from steps.backups.catalog.listing import Backup, Catalog
 from steps.clients.s3.bucket import Bucket
+from steps.core.timestamps import format_time
 from tiphys.binlogs.reading import read_extents
 from tiphys.binlogs.text import wrap
-from tiphys.local.api.timestamps import format_time
 from tiphys.runs.backups import age
 
 SILENT_SECONDS = 60.0

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
-from steps.backups.catalog.verifications import parse_time
 from steps.clients.kube.api import Object
 from steps.cluster.health.finding import CRITICAL, OK, SEVERITIES, UNKNOWN, WARNING
+from steps.core.timestamps import require_time
 from tiphys.fleet.row import Result
 
 SELECTORS = (
@@ -34,7 +34,7 @@ def health_of(cluster: Object, runs: Sequence[Object], now: datetime) -> tuple[R
     The health is the worse of two values: the result of the last health check, and the operator's current status.
     """
     meta = cluster["metadata"]
-    created = parse_time(meta["creationTimestamp"])
+    created = require_time(meta["creationTimestamp"])
     checks = [
         Result(health, at, run["metadata"]["name"])
         for run, at, outputs in _finished(runs, _CHECKS)
@@ -85,7 +85,7 @@ def _finished(runs: Sequence[Object], templates: Sequence[str]) -> Iterator[tupl
     for run in runs:
         status = run.get("status") or {}
         if (run["spec"].get("workflowTemplateRef") or {}).get("name") in templates and status.get("finishedAt"):
-            yield run, parse_time(status["finishedAt"]), _parameters(status.get("outputs"))
+            yield run, require_time(status["finishedAt"]), _parameters(status.get("outputs"))
 
 
 def _parameters(holder: Object | None) -> dict[str, str]:

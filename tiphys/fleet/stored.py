@@ -20,16 +20,7 @@ from typing import Any, Generic, TypeVar
 from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
 from steps.backups.binlogs.archive.layout import Extent, archives_of
 from steps.backups.binlogs.archive.spans import Span, recoverable_spans, span_of
-from steps.backups.catalog.listing import (
-    BACKUP_NAME,
-    FAIL,
-    PASS,
-    VERIFICATIONS,
-    Backup,
-    parse_backup,
-    parse_time,
-    read_head,
-)
+from steps.backups.catalog.listing import BACKUP_NAME, FAIL, PASS, VERIFICATIONS, Backup, parse_backup, read_head
 from steps.backups.catalog.verifications import read_verifications
 from steps.backups.dump_format.layout import InvalidDump
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
@@ -38,6 +29,7 @@ from steps.clients.s3.inventory import CONCURRENCY, list_objects
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.clients.s3.settings import Settings
 from steps.core.errors import StepError
+from steps.core.timestamps import require_time
 from tiphys.clients.s3 import open_bucket
 from tiphys.errors import ToolError
 from tiphys.fleet.row import Result
@@ -124,7 +116,7 @@ class StoredCluster:
             return None
         try:
             record = json.loads(self._bucket.get(key))
-            return Result(str(record["verdict"]), parse_time(record["at"]), str(record["run"]))
+            return Result(str(record["verdict"]), require_time(record["at"]), str(record["run"]))
         except (ValueError, TypeError, KeyError) as error:
             raise StepError(f"the drill record {key} is damaged") from error
 

@@ -8,13 +8,13 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from steps.backups.catalog.verifications import parse_time
 from steps.clients.kube.api import Object
 from steps.cluster.health.declared import judge_declaration
 from steps.cluster.health.finding import OK, UNKNOWN
 from steps.cluster.policy.declared import CONFIG_MAP
 from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.core.errors import StepError
+from steps.core.timestamps import require_time
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import ToolError
 from tiphys.fleet.namespaces import Namespace, find_namespaces, list_clusters, read_namespace
@@ -92,7 +92,7 @@ def _row(namespace: Namespace, name: str, resource: Object | None, buckets: Buck
         if isinstance(namespace.settings, str):
             raise ToolError(namespace.settings)
         stored = StoredCluster(buckets.manifests(namespace.settings), namespace.name, name)
-        _add_stored(row, stored, parse_time(resource["metadata"]["creationTimestamp"]) if resource else None)
+        _add_stored(row, stored, require_time(resource["metadata"]["creationTimestamp"]) if resource else None)
         if needs_history:
             with _or_unknown(row, "drill"):
                 drills = filter(None, (row.drill, stored.last_drill()))

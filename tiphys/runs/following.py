@@ -21,15 +21,15 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY
 from steps.clients.kube.workflows import OVER
 from steps.core.polling import poll
+from steps.core.timestamps import parse_time
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import NotFound, ToolError, Unreachable
 from tiphys.runs.log_lines import PROGRESS, StepMessage
 from tiphys.runs.nodes import (
     Row,
     cause_of,
-    format_duration,
+    compact_duration,
     outputs_of,
-    parse_time,
     phase_of,
     readable_message,
     rows,
@@ -181,7 +181,7 @@ def label(row: Row) -> Text:
     icon, style = ICONS.get(row.phase, ("?", ""))
     text = Text.assemble((f"{icon} ", style), (row.name, "bold" if not row.id else ""))
     if row.seconds is not None and row.phase not in ("Skipped", "Omitted"):
-        text.append(f"  {format_duration(row.seconds)}", style="dim")
+        text.append(f"  {compact_duration(row.seconds)}", style="dim")
     if row.tries > 1:
         text.append(f"  try {row.tries}", style="yellow")
     if row.message:
@@ -250,7 +250,7 @@ class ChangeLines:
         # Argo records only when a step starts and ends. Use the current time for any other state change.
         at = row.at if row.at and (row.phase in DONE or row.id not in self._states) else datetime.now(UTC)
         self._states[row.id] = state
-        after = f" after {format_duration(row.seconds)}" if row.seconds and row.phase in OVER else ""
+        after = f" after {compact_duration(row.seconds)}" if row.seconds and row.phase in OVER else ""
         tail = f": {row.message}" if row.message else ""
         print(f"{at.astimezone():%H:%M:%S} {row.name} {row.phase}{after}{tail}", file=sys.stderr, flush=True)
 

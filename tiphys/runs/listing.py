@@ -11,8 +11,9 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import OVER
 from steps.core.report.text import WIDTH
+from steps.core.timestamps import parse_time
 from tiphys.clients.cluster import is_internal
-from tiphys.runs.nodes import cause_of, format_duration, outputs_of, parse_time, phase_of, seconds_of, waits_for
+from tiphys.runs.nodes import cause_of, compact_duration, outputs_of, phase_of, seconds_of, waits_for
 from tiphys.runs.rules import describe_values, rules_by_parameter
 
 ABOUT, LINE = "tiphys.dev/about", "workflows.argoproj.io/description"
@@ -105,8 +106,8 @@ def run_rows(workflows: Sequence[Object], limit: int, now: datetime | None = Non
                 "name": run["metadata"]["name"],
                 "template": _template_of(run),
                 "phase": "Suspended" if action else phase_of(run),
-                "age": format_duration((now - created).total_seconds()) if created else "",
-                "took": format_duration(seconds_of(run, now)) if phase_of(run) in OVER else "",
+                "age": compact_duration((now - created).total_seconds()) if created else "",
+                "took": compact_duration(seconds_of(run, now)) if phase_of(run) in OVER else "",
                 "verdict": outputs_of(run).get("verdict", ""),
                 "note": action or textwrap.shorten(cause_of(run), NOTE_CHARACTERS, placeholder=" ..."),
             }

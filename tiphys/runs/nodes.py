@@ -10,6 +10,7 @@ from steps.clients.kube import workflows
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import OUT_OF_MEMORY, describe, failure_of, failures_of, is_generic
 from steps.clients.kube.workflows import FAILED, OVER, nodes_of, outputs_of, supplied_parameters, suspended_nodes
+from steps.core import timestamps
 
 __all__ = ["nodes_of", "outputs_of", "supplied_parameters", "suspended_nodes"]
 
@@ -114,7 +115,7 @@ def _row(workflow: Object, nodes: dict[str, Object], node: Object, depth: int, n
         message = (failure.reason if is_external else str(last.get("message"))) or message
     if phase == "Suspended":
         message = waits_for(workflow)
-    start, end = parse_time(node.get("startedAt")), parse_time(node.get("finishedAt"))
+    start, end = timestamps.parse_time(node.get("startedAt")), timestamps.parse_time(node.get("finishedAt"))
     return Row(
         id=node["id"],
         depth=depth,
@@ -189,16 +190,11 @@ def step_name(workflow: Object, node: Object) -> str:
 def seconds_of(workflow: Object, now: datetime | None = None) -> float | None:
     """Return a run's duration so far in seconds, or None if it has not started."""
     status = workflow.get("status") or {}
-    start, end = parse_time(status.get("startedAt")), parse_time(status.get("finishedAt"))
+    start, end = timestamps.parse_time(status.get("startedAt")), timestamps.parse_time(status.get("finishedAt"))
     return ((end or now or datetime.now(UTC)) - start).total_seconds() if start else None
 
 
-def parse_time(text: str | None) -> datetime | None:
-    """Parse a Kubernetes timestamp. Return None for an empty value."""
-    return datetime.fromisoformat(text) if text else None
-
-
-def format_duration(seconds: float | None) -> str:
+def compact_duration(seconds: float | None) -> str:
     """Format a duration compactly, such as 12s, 3m05s, 1h02m or 4d."""
     if seconds is None:
         return ""

@@ -22,15 +22,7 @@ from steps.backups.catalog.origin import (
     origin_of,
     read_origin,
 )
-from steps.backups.catalog.verifications import (
-    FAIL,
-    PASS,
-    VERIFICATIONS,
-    Verification,
-    latest_of,
-    parse_time,
-    read_verifications,
-)
+from steps.backups.catalog.verifications import FAIL, PASS, VERIFICATIONS, Verification, latest_of, read_verifications
 from steps.backups.dump_format.layout import InvalidDump, backup_prefix, loads
 from steps.backups.dump_format.source import S3Source
 from steps.clients.kube.installation import installation_id
@@ -40,6 +32,7 @@ from steps.clients.s3.inventory import CONCURRENCY, OpenUpload, list_objects, li
 from steps.clients.s3.retry import ObjectUnreadable, is_denied
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
+from steps.core.timestamps import require_time
 
 __all__ = [
     "BACKUP_NAME",
@@ -56,7 +49,6 @@ __all__ = [
     "find_backup",
     "finished_backups",
     "parse_backup",
-    "parse_time",
     "read_catalog",
     "read_head",
     "read_verifications",
@@ -354,8 +346,8 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
             name=name,
             cluster=str(document["cluster"]),
             namespace=str(document["namespace"]),
-            begin=parse_time(str(document["begin"])),
-            end=parse_time(str(document["end"])),
+            begin=require_time(str(document["begin"])),
+            end=require_time(str(document["end"])),
             rows=None if rows is None else int(rows),
             size=int(document["bytes"]),
             method=PHYSICAL if is_physical else str(document.get("method") or "tiphys"),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime
 
 from steps.backups.dump_format.layout import InvalidDump, loads
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
@@ -12,6 +12,7 @@ from steps.clients.s3.inventory import CONCURRENCY, list_objects
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.core.log import log
 from steps.core.threads import map_in_threads
+from steps.core.timestamps import require_time
 
 VERIFICATIONS = "verifications"
 """Bucket folder for verification results, which are stored as ``verifications/NAME/RUN.json``."""
@@ -43,12 +44,6 @@ class Verification:
     report: str
     full: bool = True
     sound: bool = False
-
-
-def parse_time(text: str) -> datetime:
-    """Parse an ISO 8601 time, assuming UTC if it has no time zone."""
-    parsed = datetime.fromisoformat(text)
-    return parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)
 
 
 def read_verifications(
@@ -87,7 +82,7 @@ def _verification(bucket: Bucket, key: str, refused: set[str]) -> Verification |
         rto, rpo = (document.get(key) for key in ("rtoSeconds", "rpoSeconds"))
         return Verification(
             verdict=str(document["verdict"]),
-            at=parse_time(str(document["at"])),
+            at=require_time(str(document["at"])),
             rto_seconds=None if rto is None else float(rto),
             rpo_seconds=None if rpo is None else float(rpo),
             run=str(document.get("run") or ""),

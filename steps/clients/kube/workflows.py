@@ -12,6 +12,7 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.core.errors import BadParameters
 from steps.core.outputs import INTERNAL_PREFIX
+from steps.core.timestamps import format_time
 
 OVER = ("Succeeded", "Failed", "Error")
 """Phases of a workflow that has ended."""
@@ -139,7 +140,7 @@ def resume_patch(workflow: Object, values: Mapping[str, str]) -> Object:
             f"unknown parameter {', '.join(unknown)}; the run is waiting for: "
             f"{', '.join(sorted(requested)) or 'no parameters'}"
         )
-    now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    now = format_time(datetime.now(UTC))
     nodes = {
         key: {"phase": "Succeeded", "finishedAt": now, **_outputs(node, values)} for key, node in suspended.items()
     }

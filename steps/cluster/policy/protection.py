@@ -18,6 +18,7 @@ from steps.cluster.resource import Cluster
 from steps.core.errors import Refused
 from steps.core.log import log
 from steps.core.outputs import write_output
+from steps.core.timestamps import parse_time
 
 CAN_ASK = "TIPHYS_CAN_ASK"
 """Whether the template shows the form if the step asks for it. Steps without this variable are not checked."""
@@ -65,7 +66,7 @@ def _asks(namespace: str, cluster: str) -> bool:
     resource = kube.find_cluster(cluster) or Cluster({"metadata": {"name": cluster}})
     if not (declarations := read_declarations(kube)).may_protect(resource):
         return False
-    approved_at = _time(os.environ.get(APPROVED_AT, ""))
+    approved_at = parse_time(os.environ.get(APPROVED_AT, ""))
     started = datetime.now(UTC) - timedelta(seconds=float(os.environ.get(RUN_SECONDS) or 0))
     if approved_at and started - approved_at <= VALIDITY:
         return False
@@ -81,10 +82,3 @@ def _asks(namespace: str, cluster: str) -> bool:
     log("approval-needed", message=why)
     write_output(ASKS, "true")
     return True
-
-
-def _time(text: str) -> datetime | None:
-    try:
-        return datetime.fromisoformat(text).astimezone(UTC)
-    except ValueError:
-        return None

@@ -15,13 +15,14 @@ from datetime import datetime, timedelta
 from steps.cluster.client import Kube
 from steps.core import polling
 from steps.core.log import log
+from steps.core.timestamps import format_time
 from steps.orchestration.notify import state as stored
 from steps.orchestration.notify.message import Message
 from steps.orchestration.notify.network import applied
 from steps.orchestration.notify.rules import Rules
 from steps.orchestration.notify.senders import NotSent, sender_for
 from steps.orchestration.notify.settings import Destination, Settings
-from steps.orchestration.notify.state import Queued, State, stamp
+from steps.orchestration.notify.state import Queued, State
 
 SEND_SECONDS = 30.0
 """Time limit for sending. Destinations are served in parallel, so a slow one does not delay the others."""
@@ -63,12 +64,12 @@ def notify(kube: Kube, settings: Settings, now: datetime, evaluate: Callable[[Ru
                 item.waiting = [each for each in ids if each not in item.sent]
         wanted = {message.key for message in rules.messages}
         # Skip a problem while another pod is sending a message about it, so that the messages stay in order.
-        busy = {item.message.key for item in state.queue if item.claimed_until > stamp(now)}
+        busy = {item.message.key for item in state.queue if item.claimed_until > format_time(now)}
         mine = [
             item for item in state.queue if item.message.key not in busy and (backlog or item.message.key in wanted)
         ]
         for item in mine:
-            item.claimed_until = stamp(now + CLAIM)
+            item.claimed_until = format_time(now + CLAIM)
         return mine
 
     claimed = stored.update(kube, now, claim)

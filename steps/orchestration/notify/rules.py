@@ -14,11 +14,12 @@ from datetime import datetime, timedelta
 
 from steps.clients.kube.workflows import OVER, nodes_of, suspended_nodes
 from steps.core.errors import FoundCritical
+from steps.core.timestamps import format_time
 from steps.orchestration.manifest import TRIGGER_LABEL
 from steps.orchestration.notify.message import RECOVERY, Message
 from steps.orchestration.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, TEST_TEMPLATE, Run, valid_name
 from steps.orchestration.notify.settings import Settings
-from steps.orchestration.notify.state import Condition, State, stamp
+from steps.orchestration.notify.state import Condition, State
 from steps.orchestration.notify.wording import Wording
 
 REMINDER = timedelta(hours=12)
@@ -55,7 +56,7 @@ class Rules:
 
     def __init__(self, state: State, settings: Settings, namespace: str, now: datetime) -> None:
         self.state, self.settings, self.now = state, settings, now
-        self.wording = Wording(namespace, settings.ui, stamp(now))
+        self.wording = Wording(namespace, settings.ui, format_time(now))
         self.messages: list[Message] = []
         # Do not report runs that ended before the Secret tiphys-notify was created.
         state.since = state.since or max(settings.created, self._ago(LOOK_BACK))
@@ -87,14 +88,14 @@ class Rules:
                     node["startedAt"] for node in run.nodes if (node["type"], node["phase"]) == ("Pod", "Running")
                 ]
                 if started and started[-1] <= self._ago(STEADY):
-                    self._recover(run, stamp(self.now))
+                    self._recover(run, format_time(self.now))
         self.state.since = max(self.state.since, self._ago(LOOK_BACK))
         relevant = {run.id for run in runs if not run.finished or due[run.id] >= self.state.since}
         recent = self._ago(timedelta(minutes=10))
         self.state.seen = {key: at for key, at in self.state.seen.items() if key[:12] in relevant or at >= recent}
 
     def _ago(self, duration: timedelta) -> str:
-        return stamp(self.now - duration)
+        return format_time(self.now - duration)
 
     def _occurred(self, key: str, cluster: str, at: str) -> Condition:
         condition = self.state.conditions.setdefault(key, Condition(valid_name(cluster), at, at))
@@ -103,7 +104,7 @@ class Rules:
         return condition
 
     def _tell(self, condition: Condition, message: Message) -> None:
-        condition.told = stamp(self.now)
+        condition.told = format_time(self.now)
         self.messages.append(message)
 
     def _ended(self, run: Run, failures: Sequence[Run]) -> None:
@@ -111,8 +112,8 @@ class Rules:
         seen = f"{run.id}!" if run.has_failed else run.id
         if seen in self.state.seen or run.template == TEST_TEMPLATE:
             return
-        self.state.seen[seen] = stamp(self.now)
-        at = run.finished or stamp(self.now)
+        self.state.seen[seen] = format_time(self.now)
+        at = run.finished or format_time(self.now)
         has_findings = self._findings(run, at)
         only_findings = has_findings and [item.code for item in run.failures] == [FoundCritical.exit_code]
         if run.has_failed and not only_findings:
@@ -232,7 +233,7 @@ class Rules:
         return ""
 
     def _waiting(self, run: Run, message: Message) -> str:
-        condition = self._occurred(message.key, run.cluster, stamp(self.now))
+        condition = self._occurred(message.key, run.cluster, format_time(self.now))
         if condition.told <= self._ago(REMINDER):
             condition.causes = [run.name, run.title]
             self._tell(condition, message)
@@ -244,7 +245,7 @@ class Rules:
         run = next((run for run in runs if run.name == name), None)
         state = "waiting for approval" if key.startswith("approval/") else "pending"
         text = f"The run {name} {'was deleted' if run is None else f'is now in phase {run.phase}'}."
-        fields = {"cluster": condition.cluster, "at": stamp(self.now)}
+        fields = {"cluster": condition.cluster, "at": format_time(self.now)}
         message = self.wording.message(run, key, RECOVERY, f"{title} is no longer {state}", text, **fields)
         # If the run failed, do not announce that it is no longer waiting, because the failure gets its own message.
         self.messages.append(replace(message, silent=run is not None and run.has_failed))

@@ -9,7 +9,7 @@ import json
 import random
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, field
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import TypeVar
 
 from steps.clients.kube.errors import Conflict
@@ -17,6 +17,7 @@ from steps.cluster.client import Kube
 from steps.core import polling
 from steps.core.errors import BadParameters, Temporary
 from steps.core.log import log
+from steps.core.timestamps import format_time
 from steps.orchestration.notify.message import Message
 
 STATE_CONFIGMAP = "tiphys-notify-state"
@@ -28,11 +29,6 @@ MAX_BYTES = 800_000
 KEEP_QUEUED, KEEP_CONDITIONS = timedelta(days=7), timedelta(days=90)
 
 T = TypeVar("T")
-
-
-def stamp(time: datetime) -> str:
-    """Format a time as Kubernetes does. Such strings sort chronologically."""
-    return f"{time.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
 
 
 @dataclass
@@ -93,10 +89,10 @@ class State:
     def trim(self, now: datetime) -> list[Message]:
         """Remove the oldest records until the state is within its size limits. Return any dropped messages."""
         self.seen = dict(sorted(self.seen.items(), key=lambda item: item[1])[-MAX_SEEN:])
-        recent = [item for item in self.conditions.items() if item[1].last >= stamp(now - KEEP_CONDITIONS)]
+        recent = [item for item in self.conditions.items() if item[1].last >= format_time(now - KEEP_CONDITIONS)]
         self.conditions = dict(sorted(recent, key=lambda item: item[1].last)[-MAX_CONDITIONS:])
         before = self.queue = [item for item in self.queue if item.waiting]
-        self.queue = [item for item in before if item.message.at >= stamp(now - KEEP_QUEUED)][-MAX_QUEUED:]
+        self.queue = [item for item in before if item.message.at >= format_time(now - KEEP_QUEUED)][-MAX_QUEUED:]
         while self.queue and len(self.dump().encode()) > MAX_BYTES:
             self.queue = self.queue[10:]
         kept = {item.id for item in self.queue}

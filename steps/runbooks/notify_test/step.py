@@ -9,6 +9,7 @@ from steps.cluster import client
 from steps.core.declare import option, parameter, step
 from steps.core.errors import BadParameters, StepError
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
+from steps.core.timestamps import format_time
 from steps.orchestration.notify import delivery, senders, state
 from steps.orchestration.notify.message import INFORMATION
 from steps.orchestration.notify.network import applied
@@ -36,7 +37,7 @@ def notify_test(namespace: str, workflow: str) -> NotifyTestOutputs:
         raise BadParameters(text, NotifyTestOutputs(text))
     # Test that the ConfigMap tiphys-notify-state is writable, because real notifications are queued in it.
     state.update(kube, now, lambda _state: None)
-    message = Wording(namespace, settings.ui, state.stamp(now)).message(
+    message = Wording(namespace, settings.ui, format_time(now)).message(
         Run({"metadata": {"name": workflow}}),
         senders.TEST_KEY,
         INFORMATION,

@@ -6,10 +6,10 @@ import json
 from dataclasses import dataclass
 from datetime import datetime
 
-from steps.backups.catalog.listing import parse_time
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_objects
 from steps.core.errors import Refused
+from steps.core.timestamps import require_time
 
 FOLDER = "history/.prune"
 """Bucket folder of the records. It is inside a reserved folder, and no namespace name begins with a dot."""
@@ -51,9 +51,9 @@ def read_records(bucket: Bucket, namespace: str, cluster: str) -> dict[str, Prun
             document = json.loads(bucket.get(stored.key))
             records[stored.key.rpartition("/")[2].removesuffix(".json")] = PruneRecord(
                 None if document["annotation"] is None else str(document["annotation"]),
-                parse_time(document["since"]),
-                parse_time(document["written"]),
-                {owner: parse_time(at) for owner, at in document["adopted"].items()},
+                require_time(document["since"]),
+                require_time(document["written"]),
+                {owner: require_time(at) for owner, at in document["adopted"].items()},
             )
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise Refused(

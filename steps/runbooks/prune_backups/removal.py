@@ -11,13 +11,14 @@ from dataclasses import dataclass, field
 
 from steps.backups.catalog.json_head import head_of
 from steps.backups.catalog.leases import active_leases
-from steps.backups.catalog.listing import OPERATOR_REQUESTS, UnfinishedBackup, parse_time, read_catalog
+from steps.backups.catalog.listing import OPERATOR_REQUESTS, UnfinishedBackup, read_catalog
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.layout import DONE, INSTANCE, InvalidDump, backup_prefix
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.inventory import OpenUpload, abort_upload, delete_objects, server_time
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.core.log import log
+from steps.core.timestamps import require_time
 from steps.runbooks.prune_backups.ownership import Ownership
 from steps.runbooks.prune_backups.retention import Decision, RetentionRules
 
@@ -184,7 +185,7 @@ def _finish_removals(bucket: Bucket, layer: Bucket, cluster: str, namespace: str
         if (head.get("cluster"), head.get("namespace")) != (cluster, namespace):
             continue
         ownership = Ownership(bucket, read_catalog(bucket), namespace, cluster)
-        begin = parse_time(str(head["begin"])) if "begin" in head else None
+        begin = require_time(str(head["begin"])) if "begin" in head else None
         if reason := ownership.why_kept(namespace, layer is bucket.unprefixed, str(head.get("owner") or ""), begin):
             log("removal-skipped", what=f"{name}: its deletion is unfinished, but {reason}")
         elif dry_run:

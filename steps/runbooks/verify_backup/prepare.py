@@ -17,7 +17,7 @@ import click
 
 from steps.backups.binlogs.archive.documents import FOLDER
 from steps.backups.catalog.leases import read_lease
-from steps.backups.catalog.listing import find_backup, parse_time
+from steps.backups.catalog.listing import find_backup
 from steps.backups.catalog.manifest import FORMAT, MANIFEST, Manifest, is_physical_manifest
 from steps.backups.dump_format.layout import InvalidDump, loads
 from steps.backups.encryption import Cipher, DecryptionError, Keyring
@@ -33,6 +33,7 @@ from steps.core.declare import artifact, option, parameter, step, target_options
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
+from steps.core.timestamps import require_time
 from steps.runbooks.verify_backup import queries as verify_queries
 from steps.runbooks.verify_backup.expectations import DURATION, parse_duration
 from steps.runbooks.verify_backup.handover import save_record
@@ -252,7 +253,7 @@ def with_manifest(request: VerificationRequest, manifest: Manifest | str) -> Ver
     """
     if isinstance(manifest, str):
         return replace(request, problem=manifest)
-    snapshot_time = parse_time(manifest.begin)
+    snapshot_time = require_time(manifest.begin)
     rows: int | None = None if manifest.physical else manifest.rows
     tables = sum(len(schema_tables) for schema_tables in manifest.tables.values())
     return replace(
@@ -290,4 +291,4 @@ def read_queries(kube: Kube, cluster: str, name: str | None) -> tuple[str, list[
 
 def moment_of(request: VerificationRequest) -> datetime:
     """Return the time of the backup's snapshot."""
-    return parse_time(request.moment)
+    return require_time(request.moment)

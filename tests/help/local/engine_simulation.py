@@ -10,7 +10,7 @@ from typing import Any
 
 import yaml
 
-from tiphys.local.api.timestamps import format_time
+from steps.core.timestamps import format_time
 from tiphys.local.engine.locks import Locks
 from tiphys.local.engine.model import NODE_ID, NODE_NAME, OUTPUTS, PodOutputs, PodView, SpecError
 from tiphys.local.engine.operate import ENDED, advance

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from steps.orchestration.notify.state import stamp
+from steps.core.timestamps import format_time
 from tests.help.http_server import Quiet, serving
 
 START = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)
@@ -76,7 +76,7 @@ def workflow(
     **parameters: str,
 ) -> dict[str, Any]:
     """Return a single-step Workflow that reached `phase` at `minute`. Pass `node={}` for a Workflow without nodes."""
-    at = stamp(start + timedelta(minutes=minute))
+    at = format_time(start + timedelta(minutes=minute))
     step = {"id": name, "name": name, "type": "Pod", "templateName": template, "phase": phase, "startedAt": at}
     values = [
         {"name": key.replace("_", "-"), "value": value} for key, value in {"cluster": "demo", **parameters}.items()

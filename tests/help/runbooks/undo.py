@@ -11,11 +11,11 @@ from pathlib import Path
 
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.members import read_logs
-from steps.backups.catalog.listing import parse_time
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import Temporary
+from steps.core.timestamps import require_time
 from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, LiveCluster, Request
 from steps.runbooks.undo_transaction.run import undo
 from tests.help import PROJECT
@@ -54,7 +54,7 @@ def live_cluster(name, created, addresses, bucket):
                 return member.address
         raise Temporary("no primary")
 
-    return LiveCluster(name, parse_time(created), primary, ROOT, lambda: archives_of(bucket, "tiphys", name))
+    return LiveCluster(name, require_time(created), primary, ROOT, lambda: archives_of(bucket, "tiphys", name))
 
 
 def run_undo(source, gtids, *, apply=True, workflow=None, **options):

@@ -7,9 +7,9 @@ import logging
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from steps.core.timestamps import format_time
 from tiphys.local.api.errors import ApiError
 from tiphys.local.api.registry import KINDS, Kind, by_plural
-from tiphys.local.api.timestamps import format_time
 from tiphys.local.apiserver.lifecycle import FOREGROUND, NAMESPACES, ORPHAN, DeleteOptions, Lifecycle, copy_of
 from tiphys.local.apiserver.metadata import owner_kind
 from tiphys.local.apiserver.store import Change, Record, StoreBroken

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from steps.core.timestamps import format_time
 from tiphys.local.api.registry import Kind, by_plural
-from tiphys.local.api.timestamps import format_time
 from tiphys.local.apiserver import defaults, validation
 from tiphys.local.apiserver.claim_resize import check_resize
 from tiphys.local.apiserver.errors import already_exists, bad, bad_request, conflict, forbidden, invalid

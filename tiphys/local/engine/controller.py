@@ -18,11 +18,11 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
 from steps.clients.kube.api import Object
+from steps.core.timestamps import format_time, require_time
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import Conflict, Invalid, NotFound
 from tiphys.local.api.informer import Informer, Key, WorkQueue, key_of
 from tiphys.local.api.objects import version_of
-from tiphys.local.api.timestamps import format_time, parse_time
 from tiphys.local.engine.locks import Locks
 from tiphys.local.engine.model import COMPLETED_LABEL, PHASE_LABEL, PodView, SpecError, any_int
 from tiphys.local.engine.operate import ENDED, Outcome, advance
@@ -272,4 +272,4 @@ def expiry(workflow: Object) -> datetime | None:
     seconds = strategy.get(field, strategy.get("secondsAfterCompletion"))
     if seconds is None:
         return None
-    return parse_time(status["finishedAt"]) + timedelta(seconds=any_int(seconds, f"ttlStrategy.{field}"))
+    return require_time(status["finishedAt"]) + timedelta(seconds=any_int(seconds, f"ttlStrategy.{field}"))

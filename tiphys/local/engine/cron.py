@@ -14,11 +14,11 @@ from typing import Any
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from steps.clients.kube.api import Object
+from steps.core.timestamps import format_time, require_time
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists, Conflict, NotFound
 from tiphys.local.api.informer import Informer, Key, WorkQueue, key_of
 from tiphys.local.api.objects import version_of
-from tiphys.local.api.timestamps import format_time, parse_time
 from tiphys.local.engine.model import CRON_LABEL, SCHEDULED_TIME, SpecError, merged
 from tiphys.local.engine.operate import ENDED
 from tiphys.local.engine.substitute import UnresolvedError, substitute
@@ -149,7 +149,7 @@ def _condition_holds(cron: Object, now: datetime) -> bool:
         "cronworkflow.namespace": meta.get("namespace"),
         # Like Argo, provide the labels as one JSON value and not as one variable per label.
         "cronworkflow.labels.json": json.dumps(meta.get("labels") or {}).encode(),
-        "cronworkflow.lastScheduledTime": parse_time(last_run) if last_run else None,
+        "cronworkflow.lastScheduledTime": require_time(last_run) if last_run else None,
         "now": lambda: now,
     }
     return should_execute(substitute(cron["spec"].get("when") or "", variables))
@@ -159,7 +159,7 @@ def _due(cron: Object, last: datetime, now: datetime, considered: datetime | Non
     """Return whether to start a run now for `last`, the most recent scheduled time."""
     meta, spec = cron["metadata"], cron["spec"]
     last_run = (cron.get("status") or {}).get("lastScheduledTime")
-    last_time = parse_time(last_run or meta["creationTimestamp"])
+    last_time = require_time(last_run or meta["creationTimestamp"])
     if last <= max(last_time, considered or last_time):
         return False
     recorded_schedule = (meta.get("annotations") or {}).get(LAST_SCHEDULE)

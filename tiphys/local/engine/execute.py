@@ -10,7 +10,7 @@ from typing import Any
 import yaml
 
 from steps.clients.kube.api import Object
-from tiphys.local.api.timestamps import parse_time
+from steps.core.timestamps import require_time
 from tiphys.local.engine.locks import lock_keys
 from tiphys.local.engine.model import SpecError, any_int, fulfilled, node_id, parse_duration, pod_name, text_of
 from tiphys.local.engine.podspec import build_pod
@@ -183,7 +183,7 @@ class _TemplateRun:
         if not run.may_execute(self.place.on_exit):
             return run.mark(node, "Failed", f"Stopped with strategy '{run.shutdown}'")
         if duration:
-            end = parse_time(node["startedAt"]) + parse_duration(substitute(text_of(duration), variables))
+            end = require_time(node["startedAt"]) + parse_duration(substitute(text_of(duration), variables))
             if run.now >= end:
                 fill_supplied(node)
                 run.mark(node, "Succeeded")
@@ -237,7 +237,7 @@ class _TemplateRun:
         if (end := workflow_deadline(run)) is not None and not self.place.on_exit:
             deadlines.append((end, "Step exceeded its deadline"))
         if timeout := self.template.get("timeout"):
-            started = parse_time(node["startedAt"]) if node else run.now
+            started = require_time(node["startedAt"]) if node else run.now
             deadlines.append((started + parse_duration(substitute(text_of(timeout), self.variables)), "Timeout"))
         if not deadlines:
             return None, ""
@@ -283,7 +283,7 @@ def workflow_deadline(run: Run) -> datetime | None:
     seconds, started = run.spec.get("activeDeadlineSeconds"), run.status.get("startedAt")
     if seconds is None or not started:
         return None
-    return parse_time(started) + timedelta(seconds=any_int(seconds, "spec.activeDeadlineSeconds"))
+    return require_time(started) + timedelta(seconds=any_int(seconds, "spec.activeDeadlineSeconds"))
 
 
 def _key_format(run: Run) -> str:

@@ -7,7 +7,7 @@ from contextlib import suppress
 from datetime import timedelta
 
 from steps.clients.kube.api import Object
-from tiphys.local.api.timestamps import parse_time
+from steps.core.timestamps import require_time
 from tiphys.local.engine.execute import fill_supplied, workflow_deadline
 from tiphys.local.engine.model import OUTPUTS, PodView, SpecError, fulfilled, text_of
 from tiphys.local.engine.run import Run
@@ -126,7 +126,7 @@ def _ended_before_deletion(view: PodView, terminated: Object) -> bool:
     if not terminated.get("finishedAt"):
         return False
     grace = timedelta(seconds=int(meta.get("deletionGracePeriodSeconds") or 0))
-    return parse_time(terminated["finishedAt"]) < parse_time(meta["deletionTimestamp"]) - grace
+    return require_time(terminated["finishedAt"]) < require_time(meta["deletionTimestamp"]) - grace
 
 
 def _store_outputs(run: Run, node: Object, view: PodView) -> None:
@@ -168,7 +168,7 @@ def _enforce_limits(run: Run, node: Object, view: PodView) -> None:
     seconds = (view.pod.get("spec") or {}).get("activeDeadlineSeconds")
     started = (view.pod.get("status") or {}).get("startTime")
     if seconds is not None and started:
-        end = parse_time(started) + timedelta(seconds=int(seconds)) + DEADLINE_MARGIN
+        end = require_time(started) + timedelta(seconds=int(seconds)) + DEADLINE_MARGIN
         if run.now >= end:
             run.stop.append(name)
             run.mark(node, "Failed", "Pod was active on the node longer than the specified deadline")

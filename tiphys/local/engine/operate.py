@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from steps.clients.kube.api import Object
-from tiphys.local.api.timestamps import format_time
+from steps.core.timestamps import format_time
 from tiphys.local.engine.execute import execute, workflow_deadline
 from tiphys.local.engine.expression import evaluate_bool
 from tiphys.local.engine.locks import Locks, lock_keys

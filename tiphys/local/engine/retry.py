@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any
 
 from steps.clients.kube.api import Object
-from tiphys.local.api.timestamps import parse_time
+from steps.core.timestamps import require_time
 from tiphys.local.engine.expression import evaluate_bool
 from tiphys.local.engine.model import SpecError, any_int, failed, parse_duration
 from tiphys.local.engine.run import Run
@@ -88,7 +88,7 @@ def backoff_deadline(
     deadline: datetime | None = None
     last = attempts[-1]
     if backoff.get("maxDuration"):
-        deadline = parse_time(attempts[0]["startedAt"]) + parse_duration(backoff["maxDuration"])
+        deadline = require_time(attempts[0]["startedAt"]) + parse_duration(backoff["maxDuration"])
         if run.now > deadline:
             end(run, node, last, last["phase"], "Max duration limit exceeded")
             return None, None
@@ -99,7 +99,7 @@ def backoff_deadline(
             wait = wait * min(factor ** (len(attempts) - 1), 10**6)
     if backoff.get("cap"):
         wait = min(wait, parse_duration(backoff["cap"]))
-    next_start = parse_time(last["finishedAt"]) + wait
+    next_start = require_time(last["finishedAt"]) + wait
     if deadline is not None and next_start > deadline:
         end(run, node, last, last["phase"], "Backoff would exceed max duration limit")
         return None, None

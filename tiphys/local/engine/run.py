@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Any
 
 from steps.clients.kube.api import Object
-from tiphys.local.api.timestamps import format_time
+from steps.core.timestamps import format_time
 from tiphys.local.engine.locks import Locks
 from tiphys.local.engine.model import PodView, SpecError, any_int, failed, fulfilled, merged, node_id, pod_name
 from tiphys.local.engine.scope import Variables

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Any
 
 from steps.clients.kube.api import Object
-from tiphys.local.api.timestamps import parse_time
+from steps.core.timestamps import require_time
 from tiphys.local.engine.model import SCHEDULED_TIME, SpecError, any_int, fulfilled, text_of
 from tiphys.local.engine.spec import Lookup, from_config_map
 from tiphys.local.engine.substitute import UnresolvedError, substitute
@@ -32,7 +32,7 @@ def workflow_variables(
     caller are treated as literal text.
     """
     meta = workflow["metadata"]
-    created = parse_time(meta["creationTimestamp"])
+    created = require_time(meta["creationTimestamp"])
     started = (workflow.get("status") or {}).get("startedAt")
     variables: Variables = {
         "workflow.name": meta["name"],
@@ -43,7 +43,7 @@ def workflow_variables(
         "workflow.creationTimestamp": meta["creationTimestamp"],
         "workflow.creationTimestamp.s": str(int(created.timestamp())),
         "workflow.creationTimestamp.RFC3339": meta["creationTimestamp"],
-        "workflow.duration": f"{max(0.0, (now - parse_time(started)).total_seconds()) if started else 0:f}",
+        "workflow.duration": f"{max(0.0, (now - require_time(started)).total_seconds()) if started else 0:f}",
     }
     if "priority" in spec:
         variables["workflow.priority"] = str(any_int(spec["priority"], "spec.priority"))
@@ -209,7 +209,7 @@ def retry_variables(attempts: list[Object]) -> Variables:
     """Compute `retries` and ``lastRetry.*`` from the attempts so far, for use in ``retryStrategy.expression``."""
     last = attempts[-1]
     has_ended = fulfilled(last) and last.get("finishedAt") and last.get("startedAt")
-    seconds = (parse_time(last["finishedAt"]) - parse_time(last["startedAt"])).total_seconds() if has_ended else 0.0
+    seconds = (require_time(last["finishedAt"]) - require_time(last["startedAt"])).total_seconds() if has_ended else 0.0
     return {
         "retries": str(len(attempts) - 1),
         "lastRetry.exitCode": (last.get("outputs") or {}).get("exitCode", "-1"),

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from steps.clients.kube.api import Object
-from tiphys.local.api.timestamps import format_time
+from steps.core.timestamps import format_time
 
 OWN_CONDITIONS = ("PodScheduled", "Initialized", "ContainersReady", "Ready")
 

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from steps.clients.mysql.gtid import GtidSet
+from steps.core.timestamps import require_time
 from tiphys.local.api import objects
-from tiphys.local.api.timestamps import parse_time
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.metadata import ClusterMetadata
 
@@ -127,7 +127,7 @@ def seconds_since_deletion(pod: Mapping[str, Any]) -> float | None:
     meta = pod["metadata"]
     if not (timestamp := meta.get("deletionTimestamp")):
         return None
-    due = parse_time(timestamp).timestamp()
+    due = require_time(timestamp).timestamp()
     grace = float(meta.get("deletionGracePeriodSeconds") or 0)
     return max(0.0, time.time() - (due - grace))
 

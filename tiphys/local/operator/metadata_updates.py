@@ -8,8 +8,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from steps.core.timestamps import require_time
 from tiphys.local.api.errors import ApiError
-from tiphys.local.api.timestamps import parse_time
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.accounts import group_statements
 from tiphys.local.innodbcluster.metadata import ClusterMetadata, Instance, RouterInstance, router_id
@@ -77,7 +77,7 @@ def lost_routers(
     lost = []
     for pod in router_pods:
         meta = pod["metadata"]
-        created_at = parse_time(meta["creationTimestamp"]).timestamp()
+        created_at = require_time(meta["creationTimestamp"]).timestamp()
         last_check_in = check_ins.get(router_id(meta["uid"]))
         if (
             created_at < rebooted_at

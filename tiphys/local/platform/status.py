@@ -12,6 +12,7 @@ from rich.console import Console, Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
+from steps.core.timestamps import parse_time
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
 from tiphys.local.api.objects import is_ready
@@ -21,7 +22,7 @@ from tiphys.local.platform.record import Record, is_up
 from tiphys.local.process.processes import of_platform
 from tiphys.local.process.settings import NAMESPACE, Settings
 from tiphys.local.s3.state import State
-from tiphys.runs.nodes import nodes_of, parse_time, waits_for
+from tiphys.runs.nodes import nodes_of, waits_for
 
 MEASURE = "drill-measure"
 """Name of the drill step that injects the fault. This step is never restarted."""

@@ -16,7 +16,7 @@ from steps.cluster.policy.declaration import PROTECTED
 from steps.core.declare import StepCommand
 from steps.core.errors import Refused
 from steps.core.runbook import declarations
-from steps.orchestration.notify.state import stamp
+from steps.core.timestamps import format_time
 from tests.help import PROJECT
 from tests.help.local.engine_simulation import End, Play, World
 from tiphys.merge_patch import merge
@@ -98,7 +98,7 @@ def answer(play: Play, value: str) -> Play:
 
 def retried(minutes_since_approval: float, run_minutes: float, can_ask: str = "true") -> dict[str, str]:
     return {
-        protection.APPROVED_AT: stamp(datetime.now(UTC) - timedelta(minutes=minutes_since_approval)),
+        protection.APPROVED_AT: format_time(datetime.now(UTC) - timedelta(minutes=minutes_since_approval)),
         protection.RUN_SECONDS: f"{60 * run_minutes:f}",
         protection.CAN_ASK: can_ask,
         "TIPHYS_WORKFLOW": "run-1",

@@ -6,12 +6,13 @@ from datetime import timedelta
 
 import pytest
 
+from steps.core.timestamps import format_time
 from steps.orchestration.notify import state as stored
 from steps.orchestration.notify.message import Message
 from steps.orchestration.notify.rules import Rules
 from steps.orchestration.notify.run import Run
 from steps.orchestration.notify.settings import Settings, parse
-from steps.orchestration.notify.state import Condition, Queued, State, stamp
+from steps.orchestration.notify.state import Condition, Queued, State
 from tests.help.orchestration.notify import START, secret, workflow
 
 CRON = {"workflows.argoproj.io/cron-workflow": "schedule-binlogs"}
@@ -26,7 +27,7 @@ class Namespace:
     """Runs the notification rules, saving and reloading their state between calls."""
 
     def __init__(self, **settings):
-        self.settings, self.text, self.messages = Settings(created=stamp(START), **settings), "", []
+        self.settings, self.text, self.messages = Settings(created=format_time(START), **settings), "", []
 
     def apply(self, minute, action):
         state, now = stored.load(self.text), START + timedelta(minutes=minute)
@@ -250,7 +251,7 @@ def test_secret_is_read_as_people_write_it(encoding):
 
 
 def test_state_fits_a_config_map_whatever_happens():
-    now, text = stamp(START), "\N{PILE OF POO}" * 1000
+    now, text = format_time(START), "\N{PILE OF POO}" * 1000
     message = Message("k", "failure", "t", text, now, "db", why=text, advice=text)
     state = State(
         now,

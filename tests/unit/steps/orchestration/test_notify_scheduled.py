@@ -4,11 +4,12 @@ import json
 from datetime import timedelta
 from typing import Any
 
+from steps.core.timestamps import format_time
 from steps.orchestration.notify.message import PROBLEM, RECOVERY
 from steps.orchestration.notify.rules import Rules
 from steps.orchestration.notify.run import Run
 from steps.orchestration.notify.settings import Settings
-from steps.orchestration.notify.state import State, load, stamp
+from steps.orchestration.notify.state import State, load
 from tests.help.orchestration.notify import START, workflow
 
 SCHEDULED = {"tiphys.dev/trigger": "schedule"}
@@ -46,7 +47,7 @@ def test_later_manual_failure_does_not_delay_a_scheduled_recovery() -> None:
 
 
 def test_scheduled_success_resolves_a_failure_that_an_older_release_stored() -> None:
-    at = stamp(START)
+    at = format_time(START)
     condition = {"cluster": "demo", "since": at, "last": at, "told": at, "count": 1, "causes": ["0"]}
     state = load(json.dumps({"since": at, "seen": {}, "conditions": {MANUAL_KEY: condition}, "queue": []}))
     assert sweep(state, 9, workflow("next", "Succeeded", 9, labels=SCHEDULED)) == [(RECOVERY, MANUAL_KEY, False)]

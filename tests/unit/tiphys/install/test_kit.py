@@ -8,12 +8,12 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from steps.core.timestamps import format_time
 from steps.orchestration.schedules.idle import IDLE_LABEL
 from tests.help.local.engine_simulation import Play, World
 from tests.help.tiphys.overlays import MANIFESTS
 from tiphys.install import artifacts, kustomize, parts
 from tiphys.install.stagger import stagger
-from tiphys.local.api.timestamps import format_time
 from tiphys.local.engine import cron
 
 BASE = kustomize.build(MANIFESTS / "base")

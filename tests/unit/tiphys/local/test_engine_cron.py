@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tiphys.local.api.timestamps import format_time
+from steps.core.timestamps import format_time
 from tiphys.local.engine.cron import LAST_SCHEDULE, Plan, plan, workflow_for
 
 NOON = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)

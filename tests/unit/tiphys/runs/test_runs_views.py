@@ -21,7 +21,7 @@ from tiphys.runs.following import summary, tree
 from tiphys.runs.listing import ABOUT, in_width, purpose, run_rows, table, template_page
 from tiphys.runs.log_lines import error_in, readable
 from tiphys.runs.logs import steps_with_pods
-from tiphys.runs.nodes import format_duration, nodes_of, pod_name, rows, waits_for
+from tiphys.runs.nodes import compact_duration, nodes_of, pod_name, rows, waits_for
 from tiphys.runs.rules import rules_by_parameter, value_error
 
 MANIFESTS = PROJECT / "manifests/base/workflows"
@@ -147,7 +147,7 @@ def test_pod_names_match_argo() -> None:
     [(None, ""), (0.4, "0s"), (59.9, "59s"), (60, "1m00s"), (3725, "1h02m"), (172800, "2d"), (-1, "0s")],
 )
 def test_durations_are_formatted_compactly(seconds: float | None, text: str) -> None:
-    assert format_duration(seconds) == text
+    assert compact_duration(seconds) == text
 
 
 def test_json_log_lines_are_formatted_and_other_lines_are_unchanged() -> None:
