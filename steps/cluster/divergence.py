@@ -16,7 +16,7 @@ from steps.cluster import ledger as ledger_table
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import StepError
 from steps.core.log import log
-from steps.core.report.verdict import count
+from steps.core.report.text import counted_or_no
 
 T = TypeVar("T")
 Evidence = Mapping[tuple[str, str], tuple[int, int]]
@@ -54,7 +54,7 @@ class MemberComparison:
         """Return the result as a clause for use in a message."""
         if self.differences:
             return f"the members have diverged: {'; '.join(self.differences)}"
-        agreed = f"{', '.join(self.compared)} agree on {count(self.transactions, 'recent transaction')}"
+        agreed = f"{', '.join(self.compared)} agree on {counted_or_no(self.transactions, 'recent transaction')}"
         skipped = [f"not compared: {'; '.join(self.skipped)}"] if self.skipped else []
         return "; ".join([agreed, *skipped] if self.compared else skipped) or "there are no members to compare"
 
@@ -153,7 +153,8 @@ def _row_differences(evidence: Mapping[str, Evidence]) -> list[str]:
         by_pod = {pod: kept[table, run] for pod, kept in sorted(evidence.items()) if (table, run) in kept}
         if len(set(by_pod.values())) > 1:
             versions = {
-                pod: f"{count(rows, 'row')} with checksum {checksum}" for pod, (rows, checksum) in by_pod.items()
+                pod: f"{counted_or_no(rows, 'row')} with checksum {checksum}"
+                for pod, (rows, checksum) in by_pod.items()
             }
             differences.append(f"they hold different test rows of run {run} in {table} ({_by_value(versions)})")
     return differences

@@ -1,4 +1,4 @@
-"""Functions and constants from commit 777ac35 that the current code does not use."""
+"""Functions and constants of earlier releases that the current code does not use."""
 
 LARGEST_PART = 5 * 1024**3
 LOOK_SECONDS = 1.0
@@ -13,3 +13,8 @@ def index_of(length: int) -> bytes:
 def part_size(first: int, number: int) -> int:
     """Return the size of upload part `number` (zero-based). Sizes start at `first` and double every 900 parts."""
     return min(first << (number // 900), LARGEST_PART)
+
+
+def count(number: int, noun: str) -> str:
+    """Like `counted_or_no`, but without thousands separators."""
+    return f"{number or 'no'} {noun}{'' if number in (0, 1) else 's'}"

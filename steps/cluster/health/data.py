@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from steps.cluster.health.facts import Facts
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, first, unknown
-from steps.core.report.verdict import count
+from steps.core.report.text import counted
 
 QUEUE_LIMIT = 1000
 """Queue length above which a member is lagging. A busy cluster commits this many transactions in about a second."""
@@ -53,7 +53,7 @@ def judge_tables(facts: Facts) -> list[Finding]:
         Finding(
             "primary keys",
             WARNING,
-            f"{count(len(facts.keyless), 'table')} without a primary key: {first(facts.keyless)}",
+            f"{counted(len(facts.keyless), 'table')} without a primary key: {first(facts.keyless)}",
             "Group Replication refuses writes to these tables (error 3098)",
             "add a primary key to each table with ALTER TABLE ... ADD PRIMARY KEY",
         )

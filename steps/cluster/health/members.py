@@ -11,7 +11,7 @@ from steps.cluster.health.outage import repair_command
 from steps.cluster.health.servers import Server
 from steps.cluster.locks import multi_primary
 from steps.cluster.topology import Topology
-from steps.core.report.verdict import count
+from steps.core.report.text import counted, counted_or_no
 
 SINGLE = "group_replication_single_primary_mode"
 TOO_MANY = re.compile(r"\b1040\b")
@@ -70,7 +70,7 @@ def judge_members(facts: Facts) -> list[Finding]:
                 CRITICAL if spare == 0 else WARNING,
                 topology.summary(),
                 f"{missing} of {topology.expected} members missing; the group can tolerate "
-                f"{count(spare, 'more failure')}",
+                f"{counted_or_no(spare, 'more failure')}",
                 "check the pods that are not ready and the operator's log; if a member cannot rejoin because its data "
                 "is damaged or its volume was replaced, run rebuild-member",
             )
@@ -80,8 +80,8 @@ def judge_members(facts: Facts) -> list[Finding]:
             Finding(
                 "member count",
                 WARNING,
-                count(topology.expected, "server"),
-                f"the group can tolerate {count((topology.expected - 1) // 2, 'failure')}",
+                counted(topology.expected, "server"),
+                f"the group can tolerate {counted_or_no((topology.expected - 1) // 2, 'failure')}",
                 f"run scale-cluster with servers={max(3, topology.expected + 1)}",
             )
         )

@@ -14,7 +14,7 @@ from steps.clients.kube.pods import name_of, why_not_ready
 from steps.cluster.restarts.election import DEFAULT_WEIGHT, choose_primary
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import BadParameters
-from steps.core.report.verdict import count
+from steps.core.report.text import counted
 from steps.core.timestamps import format_time
 
 SERVER_CONTAINER = "mysql"
@@ -86,7 +86,7 @@ def last_failure(pod: Object) -> str:
     if not (code := _exit_code(pod)):
         return ""
     restarts = int(_server(pod).get("restartCount") or 0)
-    return f"its mysqld exited with code {code} and was restarted {count(restarts, 'time')}"
+    return f"its mysqld exited with code {code} and was restarted {counted(restarts, 'time')}"
 
 
 def crash_count(pod: Object) -> int:

@@ -18,6 +18,11 @@ def counted(number: int, noun: str) -> str:
     return f"{number:,} {noun}{'' if number == 1 else 's'}"
 
 
+def counted_or_no(number: int, noun: str) -> str:
+    """Like `counted`, but format 0 as in "no row"."""
+    return counted(number, noun) if number else f"no {noun}"
+
+
 def join_names(names: Sequence[str], most: int = MAX_NAMES) -> str:
     """Join names with commas for a message, showing at most `most` of them, as in "a, b and 3 more"."""
     return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")

@@ -28,8 +28,3 @@ MARKS = {Outcome.PASS: "✓", Outcome.FAIL: "✕", Outcome.INVALID: "?", Outcome
 def seconds(value: float) -> str:
     """Format a duration, for example ``0.35 s`` or ``12.4 s``."""
     return f"{value:.2f} s" if value < 10 else f"{value:.1f} s"
-
-
-def count(number: int, noun: str) -> str:
-    """Format a count with its noun, for example ``no write``, ``1 write`` or ``2 writes``."""
-    return f"{number or 'no'} {noun}{'' if number in (0, 1) else 's'}"

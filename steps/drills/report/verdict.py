@@ -15,7 +15,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from steps.core.report.verdict import Outcome, count, seconds
+from steps.core.report.text import counted, counted_or_no
+from steps.core.report.verdict import Outcome, seconds
 from steps.drills.measurement import Measurement
 from steps.drills.report.slowness import DegradedPeriod, sentence
 from steps.drills.workload.downtime import Downtime
@@ -83,7 +84,7 @@ def judge(
     reasons += failed + gaps
     if outcome is Outcome.PASS:
         reasons.append(f"Writes stopped for {seconds(writes.longest)}, within the budget of {seconds(budget)}.")
-        reasons.append(f"{count(lost or 0, 'acknowledged write').capitalize()} lost, {allowed} allowed.")
+        reasons.append(f"{counted_or_no(lost or 0, 'acknowledged write').capitalize()} lost, {allowed} allowed.")
         reasons.append("Every member is ONLINE again.")
     reasons += [app.sentence()] if app and measurement.injected_at is not None else []
     reasons += _notes(writes, verification) + [sentence(period, measurement.injected_at or 0.0) for period in slow]
@@ -106,7 +107,7 @@ def _failures(
     if len(lost) > allowed:
         pods = sorted({pod for write in lost for pod in write.missing_on})
         reasons.append(
-            f"{count(len(lost), 'acknowledged write').capitalize()} lost, {allowed} allowed; "
+            f"{counted(len(lost), 'acknowledged write').capitalize()} lost, {allowed} allowed; "
             f"missing on {', '.join(pods)}."
         )
     if writes.longest > budget:
@@ -152,12 +153,12 @@ def _notes(writes: Downtime, verification: Verification | None) -> list[str]:
         )
     if verification and verification.in_doubt:
         notes.append(
-            f"{count(verification.in_doubt, 'write').capitalize()} in doubt (outcome unknown to the client): "
+            f"{counted(verification.in_doubt, 'write').capitalize()} in doubt (outcome unknown to the client): "
             f"{verification.in_doubt_present} committed, {verification.in_doubt_absent} not committed."
         )
     if verification and verification.refused_present:
         notes.append(
-            f"{count(verification.refused_present, 'refused write').capitalize()} committed despite the error."
+            f"{counted(verification.refused_present, 'refused write').capitalize()} committed despite the error."
         )
     return notes
 
@@ -175,7 +176,7 @@ def _sentence(outcome: Outcome, measurement: Measurement, writes: Downtime, lost
     if lost is None:
         loss_text = "the acknowledged writes were not verified"
     else:
-        loss_text = f"{count(lost, 'acknowledged write')} {'was' if lost < 2 else 'were'} lost"
+        loss_text = f"{counted_or_no(lost, 'acknowledged write')} {'was' if lost < 2 else 'were'} lost"
     downtime_text = stopped(writes)
     # Join the two clauses with a semicolon during an ongoing outage, because `downtime_text` already contains "and".
     summary = f"{downtime_text}; {loss_text}" if writes.open or lost is None else f"{downtime_text} and {loss_text}"

@@ -12,7 +12,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from steps.core.report.verdict import count, seconds
+from steps.core.report.text import counted_or_no
+from steps.core.report.verdict import seconds
 from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.downtime import Downtime, downtime
 from steps.drills.workload.http_clients import Request
@@ -68,7 +69,7 @@ class HttpAvailability:
         kinds_text = f" ({kinds})" if kinds else ""
         return (
             f"The application was unavailable for {seconds(self.downtime.longest)}{open_note}; "
-            f"{count(self.failed, 'request')} of {self.requests} failed{kinds_text}."
+            f"{counted_or_no(self.failed, 'request')} of {self.requests} failed{kinds_text}."
         )
 
 

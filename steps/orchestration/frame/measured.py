@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from steps.cluster.primary import primary_session
 from steps.cluster.topology import read_topology
 from steps.core.errors import StepError, Temporary, VerdictFail
-from steps.core.report.verdict import count
+from steps.core.report.text import counted
 from steps.drills.workload.measure import RESTART_INTERVAL_SECONDS, WorkloadMeasurement, endpoint_to_watch
 from steps.drills.workload.verification import clear_unless_diverged
 from steps.orchestration.frame.change import Change, Options, Outputs
@@ -91,7 +91,7 @@ class MeasuredChange(Change[Options, Outputs], MeasuredRun):
             raise VerdictFail(f"{self.completed}. {impact.verification.divergence_report}")
         elif impact.lost:
             raise VerdictFail(
-                f"{self.completed}, but {count(impact.lost, 'acknowledged write')} could not be found on every "
+                f"{self.completed}, but {counted(impact.lost, 'acknowledged write')} could not be found on every "
                 f"member: {'; '.join(impact.lines())}. Run check-cluster before any other runbook."
             )
 

@@ -15,7 +15,7 @@ from steps.cluster.health.servers import Server
 from steps.core.report import page
 from steps.core.report.junit import Suite
 from steps.core.report.page import Tile
-from steps.core.report.verdict import count
+from steps.core.report.text import counted
 from steps.orchestration.inspection.examine import CheckedCluster
 from steps.orchestration.inspection.metrics import gauges
 
@@ -114,7 +114,7 @@ def sentence(examined: Sequence[CheckedCluster], missing: Missing = ()) -> str:
     if not critical and not warnings:
         return f"{', '.join(cluster.name for cluster in examined)}: no problems found"
     parts = [f"{len(critical)} critical"] if critical else []
-    parts += [count(len(warnings), "warning")] if warnings else []
+    parts += [counted(len(warnings), "warning")] if warnings else []
     checks = dict.fromkeys(finding.check for finding in [*critical, *warnings])
     return f"{' and '.join(parts)}: {', '.join(checks)}"
 

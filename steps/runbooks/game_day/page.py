@@ -13,7 +13,8 @@ from typing import Any
 from steps.core.report import page
 from steps.core.report.page import Tile
 from steps.core.report.svg import Drawing, Scale, number, ticks
-from steps.core.report.verdict import MARKS, Outcome, count, seconds
+from steps.core.report.text import counted_or_no
+from steps.core.report.verdict import MARKS, Outcome, seconds
 from steps.drills.report.page import NARROW, WIDE
 from steps.runbooks.game_day.history import BASELINE_RUNS, MAX_RECORDS, MIN_RUNS, Record
 from steps.runbooks.game_day.result import NOT_RUN, Drill, Result, Trend
@@ -129,7 +130,7 @@ def trend_view(trend: Trend) -> TrendView:
     if not trend.records:
         summary, tone = "no write downtime has been measured yet", ""
     elif comparison.median is None:
-        summary, tone = f"{count(len(comparison.earlier), 'earlier run')}; a comparison requires {MIN_RUNS}", ""
+        summary, tone = f"{counted_or_no(len(comparison.earlier), 'earlier run')}; a comparison requires {MIN_RUNS}", ""
     else:
         baseline_text = f"last {len(comparison.earlier)} runs: median {seconds(comparison.median)}, "
         baseline_text += f"worst {seconds(comparison.worst or 0)}, limit {seconds(comparison.limit or 0)}"

@@ -11,8 +11,7 @@ from steps.cluster.policy.production import is_production
 from steps.core.declare import parameter, step, target_options
 from steps.core.errors import Refused
 from steps.core.log import log
-from steps.core.report.text import DRY_RUN
-from steps.core.report.verdict import count
+from steps.core.report.text import DRY_RUN, counted
 from steps.runbooks.game_day import options
 
 
@@ -64,7 +63,7 @@ def game_day_preflight(
     opening = f"{DRY_RUN} This game day would run" if dry_run else "This game day runs"
     approval = " A single approval at the start covers all drills." if production else ""
     text = (
-        f"{opening} {count(len(entries), 'drill')} on cluster {cluster}: {drill_list}. Each drill waits for a steady "
+        f"{opening} {counted(len(entries), 'drill')} on cluster {cluster}: {drill_list}. Each drill waits for a steady "
         f"cluster and runs its own safety checks.{approval} Current state: {status.summary}."
     )
     log("plan-made", plan=text, dry_run=dry_run)

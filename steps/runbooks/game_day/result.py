@@ -7,7 +7,8 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from steps.clients.kube.workflows import FAILED
-from steps.core.report.verdict import Outcome, count, seconds
+from steps.core.report.text import counted_or_no
+from steps.core.report.verdict import Outcome, seconds
 from steps.runbooks.game_day import score as scores
 from steps.runbooks.game_day.history import (
     COMPARABLE_VERDICTS,
@@ -294,7 +295,7 @@ def _trend_label(entry: Entry) -> str:
 
 def _sentence(outcome: Outcome, drills: Sequence[Drill], points: int) -> str:
     passed = sum(drill.verdict == Outcome.PASS for drill in drills)
-    text = f"{passed} of {count(len(drills), 'drill')} passed, with a score of {points} of 100"
+    text = f"{passed} of {counted_or_no(len(drills), 'drill')} passed, with a score of {points} of 100"
     # Leave out aborted and invalid drills, because their measurements are unreliable.
     counted = [drill.numbers for drill in drills if drill.verdict in COMPARABLE_VERDICTS]
     if counted:
@@ -304,13 +305,13 @@ def _sentence(outcome: Outcome, drills: Sequence[Drill], points: int) -> str:
             if numbers.get("write_downtime_seconds") is not None
         ]
         lost = [int(numbers["lost_writes"]) for numbers in counted if numbers.get("lost_writes") is not None]
-        loss_text = f"{count(sum(lost), 'acknowledged write')} {'was' if sum(lost) < 2 else 'were'} lost"
+        loss_text = f"{counted_or_no(sum(lost), 'acknowledged write')} {'was' if sum(lost) < 2 else 'were'} lost"
         text += f"; writes stopped for at most {seconds(max(downtimes))}" if downtimes else "; no downtime was measured"
         text += f", and {loss_text if lost else 'no writes were verified'}"
         if incomplete := len(counted) - min(len(downtimes), len(lost)):
-            text += f"; the results of {count(incomplete, 'drill')} are incomplete"
+            text += f"; the results of {counted_or_no(incomplete, 'drill')} are incomplete"
     if regressed := sum(drill.comparison.regressed for drill in drills):
-        text += f"; {count(regressed, 'drill')} regressed"
+        text += f"; {counted_or_no(regressed, 'drill')} regressed"
     return f"The game day was stopped early: {text}." if outcome is Outcome.ABORTED else f"{text}."
 
 

@@ -10,7 +10,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from steps.core.report.verdict import Outcome, count, seconds
+from steps.core.report.text import counted_or_no
+from steps.core.report.verdict import Outcome, seconds
 from steps.runbooks.game_day.history import MIN_RUNS, Comparison
 from steps.runbooks.game_day.state import SteadyCheck
 
@@ -119,7 +120,7 @@ def _regression(numbers: Mapping[str, Any], comparison: Comparison, inconclusive
     if inconclusive:
         return Line(title, 0, REGRESSION, "the drill is inconclusive")
     if comparison.limit is None or comparison.median is None or comparison.worst is None:
-        earlier_runs = count(len(comparison.earlier), "comparable earlier run")
+        earlier_runs = counted_or_no(len(comparison.earlier), "comparable earlier run")
         reason = f"not scored: {earlier_runs}, {MIN_RUNS} are required"
         return Line(title, 0, 0, reason)
     longest = numbers.get("write_downtime_seconds")

@@ -12,8 +12,7 @@ from steps.cluster.options import accepted_findings
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import BadParameters
-from steps.core.report.text import DRY_RUN
-from steps.core.report.verdict import count
+from steps.core.report.text import DRY_RUN, counted_or_no
 
 NAME = "rebuild-member"
 """Name of the step, which is also stored as `fault` in the cluster lock."""
@@ -128,7 +127,7 @@ def losses(facts: Facts) -> dict[str, str]:
 def describe_gtids(gtids: GtidSet) -> str:
     text = str(gtids)
     shown = text if len(text) <= SHOWN_CHARACTERS else f"{text[:SHOWN_CHARACTERS]}..."
-    return f"{count(len(gtids), 'transaction')} ({shown})"
+    return f"{counted_or_no(len(gtids), 'transaction')} ({shown})"
 
 
 def describe_plan(facts: Facts, *, dry_run: bool) -> str:
@@ -144,7 +143,7 @@ def describe_plan(facts: Facts, *, dry_run: bool) -> str:
         f"{' or '.join(remaining)}, or clones one of them",
         "3. check that it is ONLINE, is in the metadata and agrees with the primary",
         f"group: {topology.summary()}",
-        f"meanwhile: {len(remaining)} ONLINE, which can tolerate {count((len(remaining) - 1) // 2, 'failure')}",
+        f"meanwhile: {len(remaining)} ONLINE, which can tolerate {counted_or_no((len(remaining) - 1) // 2, 'failure')}",
     ]
     if len(remaining) > 1:
         lines.append(f"donors: {facts.donor_comparison.summary()}")

@@ -28,8 +28,7 @@ from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.log import log
-from steps.core.report.text import DRY_RUN, wrapped
-from steps.core.report.verdict import count
+from steps.core.report.text import DRY_RUN, counted, wrapped
 from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 from steps.runbooks.set_config.apply import (
     SettingRejected,
@@ -312,7 +311,7 @@ def describe_dry_run(config_survey: ConfigSurvey, refusals: Sequence[str], clust
     if refusals:
         lines += ["It would be refused:", *(line for refusal in refusals for line in wrapped(f"- {refusal}"))]
     else:
-        action = f"It would change {count(len(names), 'setting')}" if names else "All settings are already applied"
+        action = f"It would change {counted(len(names), 'setting')}" if names else "All settings are already applied"
         restart = f", and restart {', '.join(restarts)} one at a time, with the primary last" if restarts else ""
         if restarts and len(config_survey.plan.states) == 1:
             restart = f", and restart {restarts[0]}, the only server, so the database would be down meanwhile"

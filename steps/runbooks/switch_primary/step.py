@@ -35,8 +35,7 @@ from steps.core.errors import BadParameters, Refused, StepError, Temporary, Time
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import poll
-from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED
-from steps.core.report.verdict import count
+from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, counted
 from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 from steps.drills.options import app_url as app_url_option
 from steps.drills.options import app_verify_tls as app_verify_tls_option
@@ -281,7 +280,7 @@ class _Switch:
 
 def describe_routers(routers: int) -> str:
     """Describe how many Routers send writes to the new primary."""
-    return f"{count(routers, 'ready Router')} followed" if routers else "no Router was ready"
+    return f"{counted(routers, 'ready Router')} followed" if routers else "no Router was ready"
 
 
 def candidates(

@@ -36,7 +36,7 @@ from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import Refused, StepError, Temporary, VerdictFail
 from steps.core.log import log
 from steps.core.parameters import Text
-from steps.core.report.verdict import count
+from steps.core.report.text import counted
 from steps.core.termination import stop_on_sigterm
 from steps.drills.workload.measure import RESTART_INTERVAL_SECONDS, WorkloadMeasurement
 from steps.orchestration.measured import measured_output
@@ -260,7 +260,7 @@ def upgrade_cluster(
     outputs = replace(_outputs(kube, credentials, run), git_change=change)
     if outputs.lost_writes:
         raise VerdictFail(
-            f"All members now run {version}, but {count(outputs.lost_writes, 'acknowledged write')} made during the "
+            f"All members now run {version}, but {counted(outputs.lost_writes, 'acknowledged write')} made during the "
             "upgrade could not be found on every member. Run check-cluster.",
             outputs,
         )

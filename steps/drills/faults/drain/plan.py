@@ -6,8 +6,7 @@ import textwrap
 from collections.abc import Iterator, Sequence
 
 from steps.cluster.policy.settings import SETTINGS
-from steps.core.report.text import DRY_RUN, WIDTH, join_names
-from steps.core.report.verdict import count
+from steps.core.report.text import DRY_RUN, WIDTH, counted, counted_or_no, join_names
 from steps.drills.faults.drain.eviction import FINISHED, MARGIN_SECONDS, OWN_STEP, Action, Decision, servers_that_wait
 from steps.drills.faults.drain.inventory import DrainOptions, NodeInventory
 from steps.drills.guards import ALLOWED_LABEL, DrillFacts
@@ -25,7 +24,7 @@ def sentence(inventory: NodeInventory, options: DrainOptions, seconds: int, *, h
     names = [decision.pod for decision in inventory.to_evict[:FEW]]
     if len(inventory.to_evict) > FEW:
         names.append(f"{len(inventory.to_evict) - FEW} more")
-    pods = f"{count(len(inventory.to_evict), 'pod')} ({', '.join(names)})" if names else "no pod"
+    pods = f"{counted(len(inventory.to_evict), 'pod')} ({', '.join(names)})" if names else "no pod"
     return f"{switchover}{cordoned}, evict {pods} within {seconds} s, and restore the node after hold-seconds"
 
 
@@ -72,15 +71,15 @@ def _plan_items(
     else:
         yield "cordon", "set before the evictions, and removed however the drill ends"
     source = _time_limit_source(options, inventory.decisions)
-    yield "evicts", f"{count(len(inventory.to_evict), 'pod')} within {seconds} s ({source}):"
+    yield "evicts", f"{counted_or_no(len(inventory.to_evict), 'pod')} within {seconds} s ({source}):"
     for decision in inventory.to_evict:
         yield "", f"- {decision.namespace}/{decision.pod}: {_describe_eviction(inventory, decision)}"
     yield from (("triggers", text) for text in inventory.event_pods)
     yield from _skipped_pods(inventory)
     for budget in inventory.budgets:
         budget_text = (
-            f"{budget.name} currently allows {count(budget.allowed, 'disruption')} and covers "
-            f"{count(len(budget.pods), 'pod')} on this node"
+            f"{budget.name} currently allows {counted_or_no(budget.allowed, 'disruption')} and covers "
+            f"{counted_or_no(len(budget.pods), 'pod')} on this node"
         )
         if budget.allowed == 0:
             budget_text += "; unless that changes, its pods are not evicted and the drill is INVALID"
@@ -90,7 +89,7 @@ def _plan_items(
     yield "elsewhere", _other_nodes(inventory)
     remaining = topology.expected - len(inventory.servers)
     quorum = topology.expected // 2 + 1
-    yield "quorum", f"{remaining} of {count(topology.expected, 'server')} remain; quorum requires {quorum}"
+    yield "quorum", f"{remaining} of {counted(topology.expected, 'server')} remain; quorum requires {quorum}"
     yield "routers", f"{facts.routers_ready - len(inventory.routers)} of {facts.routers_wanted} remain; all are ready"
     for text in backups:
         yield "backup", text
@@ -146,7 +145,7 @@ def _skipped_pods(inventory: NodeInventory) -> Iterator[tuple[str, str]]:
     ]
     # Count finished pods instead of listing them, because earlier runs may have left many.
     if finished := sum(decision.why == FINISHED for decision in skipped):
-        lines.append(f"- {count(finished, 'finished pod')}")
+        lines.append(f"- {counted(finished, 'finished pod')}")
     if lines:
         yield "leaves", "these pods in place, as any drain does:"
         yield from (("", text) for text in lines)
