@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime
 
 from steps.backups.dump_format.layout import InvalidDump, loads
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.inventory import CONCURRENCY, list_objects
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.core.log import log
+from steps.core.threads import map_in_threads
+from steps.core.timestamps import require_time
 
 VERIFICATIONS = "verifications"
 """Bucket folder for verification results, which are stored as ``verifications/NAME/RUN.json``."""
@@ -45,12 +46,6 @@ class Verification:
     sound: bool = False
 
 
-def parse_time(text: str) -> datetime:
-    """Parse an ISO 8601 time, assuming UTC if it has no time zone."""
-    parsed = datetime.fromisoformat(text)
-    return parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)
-
-
 def read_verifications(
     bucket: Bucket, refused: set[str] | None = None, keys: list[str] | None = None
 ) -> dict[str, Verification]:
@@ -61,8 +56,8 @@ def read_verifications(
     """
     if keys is None:
         keys = [item.key for item in list_objects(bucket, f"{VERIFICATIONS}/") if item.key.endswith(".json")]
-    with ThreadPoolExecutor(CONCURRENCY) as pool:
-        records = list(pool.map(lambda key: _verification(bucket, key, set() if refused is None else refused), keys))
+    refused = set() if refused is None else refused
+    records = map_in_threads(lambda key: _verification(bucket, key, refused), keys, CONCURRENCY)
     latest: dict[str, Verification] = {}
     for key, item in zip(keys, records, strict=True):
         name = key.split("/")[1]
@@ -87,7 +82,7 @@ def _verification(bucket: Bucket, key: str, refused: set[str]) -> Verification |
         rto, rpo = (document.get(key) for key in ("rtoSeconds", "rpoSeconds"))
         return Verification(
             verdict=str(document["verdict"]),
-            at=parse_time(str(document["at"])),
+            at=require_time(str(document["at"])),
             rto_seconds=None if rto is None else float(rto),
             rpo_seconds=None if rpo is None else float(rpo),
             run=str(document.get("run") or ""),

@@ -26,7 +26,7 @@ from steps.core.errors import BadParameters, StepError, TimedOut
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import poll
-from steps.core.report.verdict import count
+from steps.core.report.text import counted
 from steps.drills import options as drill_options
 from steps.drills.workload.measure import INTERVAL_SECONDS
 from steps.orchestration.frame.change import Plan
@@ -207,7 +207,7 @@ def switch_primary(options: SwitchPrimaryOptions) -> SwitchPrimaryOutputs:
 
 def describe_routers(routers: int) -> str:
     """Describe how many Routers send writes to the new primary."""
-    return f"{count(routers, 'ready Router')} followed" if routers else "no Router was ready"
+    return f"{counted(routers, 'ready Router')} followed" if routers else "no Router was ready"
 
 
 def candidates(

@@ -11,13 +11,14 @@ import logging
 import os
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from typing import Any
 
+from steps.clients.kube.bodies import decode_secret
 from steps.core.polling import poll
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
-from tiphys.local.api.objects import decode_secret
 from tiphys.local.process.settings import NAMESPACE
 
 log = logging.getLogger(__name__)
@@ -103,14 +104,10 @@ class ArtifactStore:
         return s3_client(self.endpoint, *keys, self.region, tries=2, connect_seconds=3, read_seconds=60)
 
 
-_clients: dict[ArtifactStore, Any] = {}
-
-
+@cache
 def _client(store: ArtifactStore) -> Any:
     """Return a cached client for `store`. Clients are thread-safe and slow to create."""
-    if store not in _clients:
-        _clients[store] = store.client()
-    return _clients[store]
+    return store.client()
 
 
 def log_only(sentence: str) -> None:
