@@ -67,8 +67,10 @@ def rows(workflow: Object, now: datetime | None = None) -> list[Row]:
             if (node.get("boundaryID") or "") in parents and node["id"] not in parents:
                 # A template that only takes a lock has a row only until its step starts.
                 name, template = node.get("displayName"), str(node.get("templateName"))
-                is_lock = template == "wait-for-repairs" or template.endswith((f"-{name}-slot", f"-{name}-lock"))
-                is_hidden = is_lock and bool(node.get("children") or node.get("phase") == "Succeeded")
+                is_lock = template == "wait-for-repairs" or re.search(
+                    f"-{re.escape(str(name))}(-run|-slot|-lock)+$", template
+                )
+                is_hidden = bool(is_lock and (node.get("children") or node.get("phase") == "Succeeded"))
                 if not is_hidden:
                     steps.append(_row(workflow, nodes, node, depth, now))
                 # Retry attempts have no rows, so the children of an attempt are listed directly under the retried step.

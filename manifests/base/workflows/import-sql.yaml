@@ -306,6 +306,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/seconds
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: asks-approval
             valueFrom:
               default: "false"

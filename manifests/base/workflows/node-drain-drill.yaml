@@ -253,6 +253,8 @@ spec:
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
+          - "--app-url={{inputs.parameters.app-url}}"
+          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
           - "--target={{inputs.parameters.target}}"
           - "--node={{inputs.parameters.node}}"
           - "--switchover-first={{inputs.parameters.switchover-first}}"
@@ -261,8 +263,6 @@ spec:
           - "--force={{inputs.parameters.force}}"
           - "--empty-dir={{inputs.parameters.empty-dir}}"
           - "--unmanaged={{inputs.parameters.unmanaged}}"
-          - "--app-url={{inputs.parameters.app-url}}"
-          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
@@ -399,6 +399,8 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: app-url
+          - name: app-verify-tls
           - name: target
           - name: node
           - name: switchover-first
@@ -407,8 +409,6 @@ spec:
           - name: force
           - name: empty-dir
           - name: unmanaged
-          - name: app-url
-          - name: app-verify-tls
           - name: dry-run
       outputs:
         parameters:
@@ -434,6 +434,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: internal_requested_plan
             globalName: internal_requested_plan
             valueFrom:
@@ -470,16 +475,16 @@ spec:
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
+          - "--app-url={{inputs.parameters.app-url}}"
+          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
           - "--target={{inputs.parameters.target}}"
           - "--node={{inputs.parameters.node}}"
           - "--switchover-first={{inputs.parameters.switchover-first}}"
-          - "--hold-seconds={{inputs.parameters.hold-seconds}}"
           - "--eviction-seconds={{inputs.parameters.eviction-seconds}}"
           - "--delete-emptydir-data={{inputs.parameters.delete-emptydir-data}}"
           - "--force={{inputs.parameters.force}}"
           - "--empty-dir={{inputs.parameters.empty-dir}}"
           - "--unmanaged={{inputs.parameters.unmanaged}}"
-          - "--spread-members={{inputs.parameters.spread-members}}"
           - "--max-write-downtime-seconds={{inputs.parameters.max-write-downtime-seconds}}"
           - "--max-lost-writes={{inputs.parameters.max-lost-writes}}"
           - "--steady-seconds={{inputs.parameters.steady-seconds}}"
@@ -491,8 +496,8 @@ spec:
           - "--abort-no-quorum-seconds={{inputs.parameters.abort-no-quorum-seconds}}"
           - "--abort-no-primary-seconds={{inputs.parameters.abort-no-primary-seconds}}"
           - "--abort-write-downtime-seconds={{inputs.parameters.abort-write-downtime-seconds}}"
-          - "--app-url={{inputs.parameters.app-url}}"
-          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
+          - "--hold-seconds={{inputs.parameters.hold-seconds}}"
+          - "--spread-members={{inputs.parameters.spread-members}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -638,16 +643,16 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: app-url
+          - name: app-verify-tls
           - name: target
           - name: node
           - name: switchover-first
-          - name: hold-seconds
           - name: eviction-seconds
           - name: delete-emptydir-data
           - name: force
           - name: empty-dir
           - name: unmanaged
-          - name: spread-members
           - name: max-write-downtime-seconds
           - name: max-lost-writes
           - name: steady-seconds
@@ -659,8 +664,8 @@ spec:
           - name: abort-no-quorum-seconds
           - name: abort-no-primary-seconds
           - name: abort-write-downtime-seconds
-          - name: app-url
-          - name: app-verify-tls
+          - name: hold-seconds
+          - name: spread-members
           - name: s3-prefix
             valueFrom:
               configMapKeyRef:
@@ -1228,14 +1233,16 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
+                - name: app-url
+                  value: '{{workflow.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{workflow.parameters.app-verify-tls}}'
                 - name: target
                   value: '{{workflow.parameters.target}}'
                 - name: node
                   value: '{{inputs.parameters.node}}'
                 - name: switchover-first
                   value: '{{workflow.parameters.switchover-first}}'
-                - name: hold-seconds
-                  value: '{{workflow.parameters.hold-seconds}}'
                 - name: eviction-seconds
                   value: '{{workflow.parameters.eviction-seconds}}'
                 - name: delete-emptydir-data
@@ -1246,8 +1253,6 @@ spec:
                   value: '{{workflow.parameters.empty-dir}}'
                 - name: unmanaged
                   value: '{{workflow.parameters.unmanaged}}'
-                - name: spread-members
-                  value: '{{workflow.parameters.spread-members}}'
                 - name: max-write-downtime-seconds
                   value: '{{workflow.parameters.max-write-downtime-seconds}}'
                 - name: max-lost-writes
@@ -1270,10 +1275,10 @@ spec:
                   value: '{{workflow.parameters.abort-no-primary-seconds}}'
                 - name: abort-write-downtime-seconds
                   value: '{{workflow.parameters.abort-write-downtime-seconds}}'
-                - name: app-url
-                  value: '{{workflow.parameters.app-url}}'
-                - name: app-verify-tls
-                  value: '{{workflow.parameters.app-verify-tls}}'
+                - name: hold-seconds
+                  value: '{{workflow.parameters.hold-seconds}}'
+                - name: spread-members
+                  value: '{{workflow.parameters.spread-members}}'
             template: drain-measure
         - - name: drill-report
             arguments:
@@ -1343,6 +1348,10 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
+                - name: app-url
+                  value: '{{workflow.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{workflow.parameters.app-verify-tls}}'
                 - name: target
                   value: '{{workflow.parameters.target}}'
                 - name: node
@@ -1359,10 +1368,6 @@ spec:
                   value: '{{workflow.parameters.empty-dir}}'
                 - name: unmanaged
                   value: '{{workflow.parameters.unmanaged}}'
-                - name: app-url
-                  value: '{{workflow.parameters.app-url}}'
-                - name: app-verify-tls
-                  value: '{{workflow.parameters.app-verify-tls}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
             template: node-drain-drill-drain-preflight-run
@@ -1380,6 +1385,8 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: app-url
+          - name: app-verify-tls
           - name: target
           - name: node
           - name: switchover-first
@@ -1388,8 +1395,6 @@ spec:
           - name: force
           - name: empty-dir
           - name: unmanaged
-          - name: app-url
-          - name: app-verify-tls
           - name: dry-run
       outputs:
         parameters:
@@ -1416,6 +1421,10 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{inputs.parameters.cluster}}'
+                - name: app-url
+                  value: '{{inputs.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{inputs.parameters.app-verify-tls}}'
                 - name: target
                   value: '{{inputs.parameters.target}}'
                 - name: node
@@ -1432,10 +1441,6 @@ spec:
                   value: '{{inputs.parameters.empty-dir}}'
                 - name: unmanaged
                   value: '{{inputs.parameters.unmanaged}}'
-                - name: app-url
-                  value: '{{inputs.parameters.app-url}}'
-                - name: app-verify-tls
-                  value: '{{inputs.parameters.app-verify-tls}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
             template: drain-preflight

@@ -260,6 +260,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: internal_requested_plan
             globalName: internal_requested_plan
             valueFrom:
@@ -456,6 +461,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/summary
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: asks-approval
             valueFrom:
               default: "false"
@@ -469,67 +479,6 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
-    - metadata:
-        annotations:
-          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
-          karpenter.sh/do-not-disrupt: "true"
-          tiphys.dev/size: steps
-        labels:
-          app.kubernetes.io/part-of: tiphys
-      name: drill-undo
-      activeDeadlineSeconds: 315360000
-      automountServiceAccountToken: true
-      container:
-        args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
-          - "--namespace={{workflow.namespace}}"
-          - "--workflow={{workflow.name}}"
-        command:
-          - step
-          - drill-undo
-        env:
-          - name: TIPHYS_WORKFLOW
-            value: '{{workflow.name}}'
-          - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
-        image: ghcr.io/tiphys/step:0.4.0
-        resources:
-          limits:
-            cpu: "1"
-            memory: "512Mi"
-          requests:
-            cpu: "50m"
-            memory: "128Mi"
-        securityContext:
-          allowPrivilegeEscalation: false
-          capabilities:
-            drop:
-              - ALL
-          readOnlyRootFilesystem: true
-          runAsNonRoot: true
-        volumeMounts:
-          - name: tiphys-scratch
-            mountPath: /tmp
-      inputs:
-        parameters:
-          - name: cluster
-          - name: keep-ledger
-      retryStrategy:
-        backoff:
-          duration: "2s"
-          factor: "2"
-          maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
-        limit: "3"
-        retryPolicy: Always
-      timeout: "5m"
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -644,26 +593,6 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
-    - name: afterwards
-      steps:
-        - - name: drill-undo
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: keep-ledger
-                  value: "true"
-            continueOn:
-              error: true
-              failed: true
-            template: drill-undo
-            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', '''']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
-        - - name: tiphys-notify
-            continueOn:
-              error: true
-              failed: true
-            template: tiphys-notify
-            when: '{{workflow.status}} != Succeeded'
     - name: repair
       retryStrategy:
         backoff:
@@ -706,6 +635,87 @@ spec:
                   value: '{{steps.repair-preflight.outputs.parameters.kept-gtids}}'
             template: repair-repair-cluster-run
             when: '{{steps.repair-preflight.outputs.parameters.go}} == true'
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-undo
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - drill-undo
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.4.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.4.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: keep-ledger
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "5m"
+    - name: afterwards
+      steps:
+        - - name: roll-back
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: keep-ledger
+                  value: "true"
+            continueOn:
+              error: true
+              failed: true
+            template: drill-undo
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', '''']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
+        - - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+            when: '{{workflow.status}} != Succeeded'
     - name: repair-repair-preflight-run
       inputs:
         parameters:

@@ -199,6 +199,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/summary
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: asks-approval
             valueFrom:
               default: "false"
@@ -293,7 +298,7 @@ spec:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
             template: topology-undo
-            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'''
         - - name: tiphys-notify
             continueOn:
               error: true

@@ -369,6 +369,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: asks-approval
             valueFrom:
               default: "false"
@@ -858,6 +863,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: asks-approval
             valueFrom:
               default: "false"
@@ -876,6 +886,19 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
+    - name: upgrade
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: upgrade
+            template: upgrade-upgrade-run
+        - - name: approval
+            template: upgrade-approved
+            when: '{{steps.upgrade.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -939,34 +962,24 @@ spec:
       timeout: "60m"
     - name: afterwards
       steps:
-        - - name: drill-undo
+        - - name: roll-back
             arguments:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
                 - name: keep-ledger
                   value: "false"
+            continueOn:
+              error: true
+              failed: true
             template: drill-undo
-            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
         - - name: tiphys-notify
             continueOn:
               error: true
               failed: true
             template: tiphys-notify
             when: '{{workflow.status}} != Succeeded'
-    - name: upgrade
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: upgrade
-            template: upgrade-upgrade-run
-        - - name: approval
-            template: upgrade-approved
-            when: '{{steps.upgrade.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

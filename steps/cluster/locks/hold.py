@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -38,8 +39,14 @@ class HeldLock:
 
     def save(self, state: Mapping[str, Any]) -> None:
         """Add values to the state that is stored in the cluster lock, so that a retry or a rollback can read them."""
-        self.lock = replace(self.lock, previous_state={**self.lock.previous_state, **state})
-        acquire_lock(self._kube, self._cluster, self.lock)
+        lock = replace(self.lock, previous_state=_as_stored({**self.lock.previous_state, **state}))
+        acquire_lock(self._kube, self._cluster, lock)
+        self.lock = lock
+
+
+def _as_stored(state: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a state as it is read back from JSON, because a rollback compares its lock with the stored one."""
+    return dict(json.loads(json.dumps(dict(state))))
 
 
 @contextmanager
@@ -75,7 +82,7 @@ def hold_lock(
     resumed = lock is not None
     if lock is None:
         expires = "" if os.environ.get("TIPHYS_WORKFLOW") else expiry_time(expires_after)
-        lock = ClusterLock(workflow, runbook, cluster_lock.now(), dict(state or {}), expires)
+        lock = ClusterLock(workflow, runbook, cluster_lock.now(), _as_stored(state or {}), expires)
         acquire_lock(kube, cluster, lock)
     held = HeldLock(kube, cluster, lock, resumed)
     try:

@@ -37,9 +37,14 @@ def request(scope: Collection[str], may_grow: str = "") -> str:
     return f"{terms} Until then, {may_grow} may grow." if may_grow else terms
 
 
+def exists() -> bool:
+    """Return whether the run has an approved plan. A step whose plan is slow needs to make it only if so."""
+    return _recorded() is not None
+
+
 def confirm() -> None:
     """Copy the requested scope to an output that later steps cannot overwrite."""
-    if _recorded() is not None:
+    if exists():
         write_output(APPROVED, os.environ[VARIABLE])
 
 

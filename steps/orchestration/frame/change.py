@@ -88,11 +88,16 @@ class Change(ABC, Generic[Options, Outputs]):
 
     Attributes:
         declaration: The runbook's rules, including the function that rolls it back.
+        polls_stop_reason: Whether the runbook checks `stop_reason` while it works. If not, SIGTERM ends the process
+            at once, and the exit handler rolls back.
         stop_reason: Returns the reason to stop after a SIGTERM, or an empty string.
+        verified: Whether the change has passed `verify`.
         held: The cluster lock. It exists from `apply` onwards, if the declaration has `cluster_lock`.
     """
 
     declaration: ClassVar[Declaration]
+    polls_stop_reason: ClassVar[bool] = False
+    verified = False
     held: HeldLock
 
     def __init__(self, options: Options) -> None:
@@ -100,7 +105,7 @@ class Change(ABC, Generic[Options, Outputs]):
         self.cluster = options.cluster
         self.workflow: str = getattr(options, "workflow", "")
         self.dry_run = bool(getattr(options, "dry_run", False))
-        self.stop_reason: Callable[[], str] = stop_on_sigterm()
+        self.stop_reason: Callable[[], str] = stop_on_sigterm() if self.polls_stop_reason else lambda: ""
 
     @abstractmethod
     def plan(self) -> Plan:
@@ -269,6 +274,7 @@ class Change(ABC, Generic[Options, Outputs]):
             except StepError as error:
                 error.args = (self._after_failure(str(error)),)
                 raise
+            self.verified = True
             self.conclude()
 
     @contextmanager

@@ -31,12 +31,11 @@ class MeasuredChange(Change[Options, Outputs], MeasuredRun):
         interval: Seconds between the writes of each client.
         completed: The start of a sentence that says that the change itself succeeded.
         measures: Whether the clients run. `plan` may turn it off if the change cannot affect them.
-        verified: Whether the change has passed `verify`.
     """
 
     interval = RESTART_INTERVAL_SECONDS
     completed = "The change was applied"
-    verified = False
+    polls_stop_reason = True
 
     def __init__(self, options: Options) -> None:
         super().__init__(options)
@@ -85,7 +84,6 @@ class MeasuredChange(Change[Options, Outputs], MeasuredRun):
                 raise
 
     def conclude(self) -> None:
-        self.verified = True
         impact = self.measure()
         if impact is None:
             if self.resumed:

@@ -138,7 +138,7 @@ class Wording:
         )
         advice = f"Answer in the Argo UI, or approve with: {self.command(f'resume {run.name}{answers}')}"
         text = f"The run {run.name} is waiting for an answer. {question}"
-        cause = "The run does not continue without approval, and keeps its locks while it waits."
+        cause = "The run does not continue without approval."
         title, at = f"{run.title} is waiting for approval", str(node.get("startedAt") or self.now)
         return self.message(run, key, ATTENTION, title, text, why=cause, advice=advice, at=at)
 

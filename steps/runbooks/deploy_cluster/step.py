@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from contextlib import AbstractContextManager
 from dataclasses import dataclass, fields, replace
 from typing import Any
 
@@ -44,7 +43,6 @@ from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import Refused, Temporary
 from steps.core.log import log
 from steps.core.polling import now, poll_until
-from steps.core.termination import fail_on_sigterm
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.deploy_cluster.runbook import RUNBOOK
 
@@ -155,9 +153,6 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs]):
         scope = () if stored_request.VARIABLE in os.environ else actions
         actions = [*actions, "wait until the cluster is ready, and test a write"]
         return Plan(actions=actions, scope=scope, warnings=list(filter(None, warnings)))
-
-    def observe(self) -> AbstractContextManager[object]:
-        return fail_on_sigterm()
 
     def apply(self) -> None:
         kube, cluster = self.kube, self.cluster

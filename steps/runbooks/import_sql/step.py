@@ -89,8 +89,7 @@ class SqlImport(Change[ImportOptions, ImportOutputs]):
         self.verdict = self.summary = self.aside = ""
 
     def plan(self) -> Plan:
-        is_approved = os.environ.get(approved_plan.VARIABLE, "") not in ("", "false")
-        if not (self.dry_run or is_approved or read_declarations(self.kube).may_protect(self.resource)):
+        if not (self.dry_run or approved_plan.exists() or read_declarations(self.kube).may_protect(self.resource)):
             return Plan()  # `apply` makes the same checks, so do not read a large file once more.
         with self._deleting_rejected_upload(), fail_on_sigterm():
             target = find_primary(self.kube, self.cluster)

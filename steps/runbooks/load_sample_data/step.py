@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from contextlib import AbstractContextManager
 from dataclasses import dataclass
 
 import click
@@ -17,7 +16,6 @@ from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log, progress
 from steps.core.parameters import Text
-from steps.core.termination import fail_on_sigterm
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.load_sample_data.data import MIN_ROWS, plan_blocks
 from steps.runbooks.load_sample_data.load import (
@@ -97,9 +95,6 @@ class SampleLoad(Change[SampleDataOptions, LoadSampleDataOutputs]):
         if action != "nothing":
             actions.append(f"load the sample data into {schema}")
         return Plan(actions=actions, may_grow="the number of rows in the moved tables" if kept else "")
-
-    def observe(self) -> AbstractContextManager[object]:
-        return fail_on_sigterm()
 
     def apply(self) -> None:
         options = self.options

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -83,7 +82,6 @@ class PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs]):
         return Refused.because(plan.refusals, self.outputs(self.describe_refusal(plan)))
 
     def apply(self) -> None:
-        signal.signal(signal.SIGTERM, signal.SIG_DFL)  # The purge can stop at any point, and a retry plans again.
         self.purges = {
             member.pod: Purge(member, member.volume, member.listing)
             for member in self.state.members

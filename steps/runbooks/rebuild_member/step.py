@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 from dataclasses import dataclass, replace
 
 import click
@@ -102,7 +101,6 @@ class Rebuild(Change[RebuildOptions, RebuildMemberOutputs]):
         self, options: RebuildOptions, *, claim_uid: str = "", planned: GtidSet | None = None, seconds: int = 0
     ) -> None:
         super().__init__(options)
-        signal.signal(signal.SIGTERM, signal.SIG_DFL)  # A stopped step must not go on to delete the claim.
         self.claim_uid = claim_uid
         self.planned = planned
         self.seconds = seconds

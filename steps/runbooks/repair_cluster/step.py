@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 from dataclasses import dataclass, replace
 
 import click
@@ -112,7 +111,6 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs]):
 
     def __init__(self, options: RepairOptions, *, required: GtidSet | None = None, seconds: int = 0) -> None:
         super().__init__(options)
-        signal.signal(signal.SIGTERM, signal.SIG_DFL)  # A stopped step must not start its next action.
         self.required = required
         self.seconds = seconds
         self.primary = ""

@@ -64,6 +64,7 @@ class ResizeStorageOutputs:
 
 class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs]):
     declaration = RUNBOOK
+    polls_stop_reason = True
     git_change = ""
     growth: Growth | None = None
 

@@ -15,7 +15,6 @@ from steps.backups.recovery.target import find_plan, parse_target
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.policy import approved_plan, protection
-from steps.core.errors import Refused
 from steps.orchestration.frame.change import AWAITS_APPROVAL, Plan
 from steps.runbooks.restore import request
 from steps.runbooks.restore.options import BackupSelection
@@ -93,10 +92,5 @@ class BackupChoice(Generic[Options]):
 
 def require_approved(make_plan: Callable[[], Plan]) -> None:
     """Raise Refused if the run's approval does not cover its new plan. Other runs skip the plan, which is slow."""
-    try:
-        approved_plan.require_covered(["a phrase that no approval covers"])
-    except Refused:
-        pass
-    else:
-        return
-    approved_plan.require_covered(make_plan().scope or ())
+    if approved_plan.exists():
+        approved_plan.require_covered(make_plan().scope or ())

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
@@ -85,7 +84,6 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
 
     def __init__(self, options: RotateCredentialsOptions) -> None:
         super().__init__(options)
-        signal.signal(signal.SIGTERM, signal.SIG_DFL)  # No intermediate state rejects a login, so stop at once.
         self.actions: list[tuple[Rotation, Action]] = []
         self.logins: dict[str, str] = {}  # The passwords that must still work after the old ones were discarded.
         self.lines: list[str] = []

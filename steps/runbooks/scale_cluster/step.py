@@ -33,7 +33,6 @@ from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import now
 from steps.core.report.text import DRY_RUN
-from steps.core.termination import fail_on_sigterm, refuse_if_stopped
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.scale_cluster import removal
 from steps.runbooks.scale_cluster.plan import Action, CurrentSize, describe, plan
@@ -131,14 +130,12 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs]):
     def apply(self) -> None:
         actions = self.scaling.actions
         try:
-            with fail_on_sigterm():  # The waits do not check `stop_reason`.
-                refuse_if_stopped(self.stop_reason)
-                for number, action in enumerate(actions, start=1):
-                    log("action-started", number=number, of=len(actions), what=str(action))
-                    if action.kind == "remove-server":
-                        self._secure_data(action)
-                        self._check_again(action)
-                    apply_action(self.kube, self.cluster, self.credentials, action, self.options.timeout_seconds)
+            for number, action in enumerate(actions, start=1):
+                log("action-started", number=number, of=len(actions), what=str(action))
+                if action.kind == "remove-server":
+                    self._secure_data(action)
+                    self._check_again(action)
+                apply_action(self.kube, self.cluster, self.credentials, action, self.options.timeout_seconds)
         except BaseException:
             if not self.can_resume:
                 cluster_lock.try_to_release(self.kube, self.cluster, self.workflow)

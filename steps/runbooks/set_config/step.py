@@ -75,7 +75,7 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs]):
     survey: ConfigSurvey | None = None
     saved: SavedConfig
     is_refused = False
-    verified = False
+    polls_stop_reason = True
     restarted: Sequence[str] = ()
 
     def plan(self) -> frame.Plan:
@@ -140,9 +140,6 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs]):
         assert self.survey is not None
         for member in self.survey.plan.states:
             _read_back(self.kube, self.cluster, self.credentials, self.survey.plan, member.pod)
-
-    def conclude(self) -> None:
-        self.verified = True
 
     def roll_back(self) -> str:
         done = undo(self.kube, self.cluster, self.workflow, self.saved, credentials=self.credentials)

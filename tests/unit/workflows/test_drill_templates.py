@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from workflows import failover_drill, game_day, node_drain_drill
-from workflows.building import drills
+from workflows.building.approval import APPROVAL_TIMEOUT
 
 
 @pytest.mark.parametrize("module", [failover_drill, node_drain_drill])
@@ -20,6 +20,6 @@ def test_lock_is_released_without_deleting_the_rows_that_the_report_verifies(mod
 def test_unanswered_approval_defaults_to_no(module):
     templates = module.build().to_dict()["spec"]["templates"]
     form = next(each for each in templates if each["name"] == "approval-form")
-    assert form["suspend"]["duration"] == drills.APPROVAL_TIMEOUT, "the workflow holds the cluster lock while it waits"
+    assert form["suspend"]["duration"] == APPROVAL_TIMEOUT
     assert [each["valueFrom"] for each in form["outputs"]["parameters"]] == [{"default": "NO", "supplied": {}}]
     assert [each["default"] for each in form["inputs"]["parameters"]] == ["NO"]

@@ -17,7 +17,7 @@ from tests.help import PROJECT
 
 FILES = sorted((PROJECT / "manifests/base/workflows").glob("*.yaml"))
 OUTPUT = re.compile(r"""\b(?:steps|tasks)\??(?:\.([\w-]+)|\.?\[['"]([\w-]+)['"]\])\??\.(?:outputs|exitCode)\b""")
-GLOBAL_OUTPUT = re.compile(r"workflow\.outputs(?!\?\.parameters\?\.\['[\w-]+'\] \?\? )")
+GLOBAL_OUTPUT = re.compile(r"workflow\.outputs(?!\?\.parameters\?\.(?:\['[\w-]+'\]|\w+) \?\? )")
 
 
 def texts(value: Any) -> Iterator[str]:

@@ -11,6 +11,7 @@ import click
 import pytest
 
 from steps.core.declare import StepCommand
+from steps.core.outputs import INTERNAL_PREFIX
 from steps.core.registry import COMMANDS
 from tiphys.rendering import built as rendered_manifests
 from tiphys.rendering import not_honoured
@@ -121,7 +122,8 @@ def test_results_are_global_outputs(name: str, results: set[str]) -> None:
     outputs = [
         item for each in built(name)["spec"]["templates"] for item in each.get("outputs", {}).get("parameters", [])
     ]
-    assert {item["globalName"] for item in outputs if "globalName" in item} - {"approved-at"} == results
+    names = {item["globalName"] for item in outputs if "globalName" in item}
+    assert {each for each in names if not each.startswith(INTERNAL_PREFIX)} - {"approved-at"} == results
 
 
 @pytest.mark.parametrize("value", ["{{workflow.name}}", "Demo", "demo; rm -rf /", "a" * 29, "demo\n", ""])

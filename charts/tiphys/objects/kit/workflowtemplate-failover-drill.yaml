@@ -223,11 +223,11 @@ spec:
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
+          - "--app-url={{inputs.parameters.app-url}}"
+          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
           - "--fault={{inputs.parameters.fault}}"
           - "--survivor={{inputs.parameters.survivor}}"
           - "--allow-outage={{inputs.parameters.allow-outage}}"
-          - "--app-url={{inputs.parameters.app-url}}"
-          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
@@ -364,11 +364,11 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: app-url
+          - name: app-verify-tls
           - name: fault
           - name: survivor
           - name: allow-outage
-          - name: app-url
-          - name: app-verify-tls
           - name: dry-run
       outputs:
         parameters:
@@ -393,6 +393,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: internal_requested_plan
             globalName: internal_requested_plan
             valueFrom:
@@ -420,7 +425,11 @@ spec:
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
+          - "--app-url={{inputs.parameters.app-url}}"
+          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
           - "--fault={{inputs.parameters.fault}}"
+          - "--survivor={{inputs.parameters.survivor}}"
+          - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--max-write-downtime-seconds={{inputs.parameters.max-write-downtime-seconds}}"
           - "--max-lost-writes={{inputs.parameters.max-lost-writes}}"
           - "--steady-seconds={{inputs.parameters.steady-seconds}}"
@@ -429,14 +438,10 @@ spec:
           - "--write-interval-ms={{inputs.parameters.write-interval-ms}}"
           - "--writers={{inputs.parameters.writers}}"
           - "--readers={{inputs.parameters.readers}}"
-          - "--hold-seconds={{inputs.parameters.hold-seconds}}"
-          - "--survivor={{inputs.parameters.survivor}}"
-          - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--abort-no-quorum-seconds={{inputs.parameters.abort-no-quorum-seconds}}"
           - "--abort-no-primary-seconds={{inputs.parameters.abort-no-primary-seconds}}"
           - "--abort-write-downtime-seconds={{inputs.parameters.abort-write-downtime-seconds}}"
-          - "--app-url={{inputs.parameters.app-url}}"
-          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
+          - "--hold-seconds={{inputs.parameters.hold-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -582,7 +587,11 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: app-url
+          - name: app-verify-tls
           - name: fault
+          - name: survivor
+          - name: allow-outage
           - name: max-write-downtime-seconds
           - name: max-lost-writes
           - name: steady-seconds
@@ -591,14 +600,10 @@ spec:
           - name: write-interval-ms
           - name: writers
           - name: readers
-          - name: hold-seconds
-          - name: survivor
-          - name: allow-outage
           - name: abort-no-quorum-seconds
           - name: abort-no-primary-seconds
           - name: abort-write-downtime-seconds
-          - name: app-url
-          - name: app-verify-tls
+          - name: hold-seconds
           - name: s3-prefix
             valueFrom:
               configMapKeyRef:
@@ -1163,8 +1168,16 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
+                - name: app-url
+                  value: '{{workflow.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{workflow.parameters.app-verify-tls}}'
                 - name: fault
                   value: '{{workflow.parameters.fault}}'
+                - name: survivor
+                  value: '{{workflow.parameters.survivor}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
                 - name: max-write-downtime-seconds
                   value: '{{workflow.parameters.max-write-downtime-seconds}}'
                 - name: max-lost-writes
@@ -1181,22 +1194,14 @@ spec:
                   value: '{{workflow.parameters.writers}}'
                 - name: readers
                   value: '{{workflow.parameters.readers}}'
-                - name: hold-seconds
-                  value: '{{workflow.parameters.hold-seconds}}'
-                - name: survivor
-                  value: '{{workflow.parameters.survivor}}'
-                - name: allow-outage
-                  value: '{{workflow.parameters.allow-outage}}'
                 - name: abort-no-quorum-seconds
                   value: '{{workflow.parameters.abort-no-quorum-seconds}}'
                 - name: abort-no-primary-seconds
                   value: '{{workflow.parameters.abort-no-primary-seconds}}'
                 - name: abort-write-downtime-seconds
                   value: '{{workflow.parameters.abort-write-downtime-seconds}}'
-                - name: app-url
-                  value: '{{workflow.parameters.app-url}}'
-                - name: app-verify-tls
-                  value: '{{workflow.parameters.app-verify-tls}}'
+                - name: hold-seconds
+                  value: '{{workflow.parameters.hold-seconds}}'
             template: drill-measure
         - - name: drill-report
             arguments:
@@ -1266,16 +1271,16 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
+                - name: app-url
+                  value: '{{workflow.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{workflow.parameters.app-verify-tls}}'
                 - name: fault
                   value: '{{workflow.parameters.fault}}'
                 - name: survivor
                   value: '{{workflow.parameters.survivor}}'
                 - name: allow-outage
                   value: '{{workflow.parameters.allow-outage}}'
-                - name: app-url
-                  value: '{{workflow.parameters.app-url}}'
-                - name: app-verify-tls
-                  value: '{{workflow.parameters.app-verify-tls}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
             template: failover-drill-drill-preflight-run
@@ -1289,11 +1294,11 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: app-url
+          - name: app-verify-tls
           - name: fault
           - name: survivor
           - name: allow-outage
-          - name: app-url
-          - name: app-verify-tls
           - name: dry-run
       outputs:
         parameters:
@@ -1317,16 +1322,16 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{inputs.parameters.cluster}}'
+                - name: app-url
+                  value: '{{inputs.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{inputs.parameters.app-verify-tls}}'
                 - name: fault
                   value: '{{inputs.parameters.fault}}'
                 - name: survivor
                   value: '{{inputs.parameters.survivor}}'
                 - name: allow-outage
                   value: '{{inputs.parameters.allow-outage}}'
-                - name: app-url
-                  value: '{{inputs.parameters.app-url}}'
-                - name: app-verify-tls
-                  value: '{{inputs.parameters.app-verify-tls}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
             template: drill-preflight

@@ -193,6 +193,17 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/aside
+          - name: summary
+            description: The plan, while the run waits for approval.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: asks-approval
             valueFrom:
               default: "false"

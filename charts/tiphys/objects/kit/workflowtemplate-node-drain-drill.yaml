@@ -254,6 +254,8 @@ spec:
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
+          - "--app-url={{inputs.parameters.app-url}}"
+          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
           - "--target={{inputs.parameters.target}}"
           - "--node={{inputs.parameters.node}}"
           - "--switchover-first={{inputs.parameters.switchover-first}}"
@@ -262,8 +264,6 @@ spec:
           - "--force={{inputs.parameters.force}}"
           - "--empty-dir={{inputs.parameters.empty-dir}}"
           - "--unmanaged={{inputs.parameters.unmanaged}}"
-          - "--app-url={{inputs.parameters.app-url}}"
-          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
@@ -400,6 +400,8 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: app-url
+          - name: app-verify-tls
           - name: target
           - name: node
           - name: switchover-first
@@ -408,8 +410,6 @@ spec:
           - name: force
           - name: empty-dir
           - name: unmanaged
-          - name: app-url
-          - name: app-verify-tls
           - name: dry-run
       outputs:
         parameters:
@@ -435,6 +435,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: internal_requested_plan
             globalName: internal_requested_plan
             valueFrom:
@@ -471,16 +476,16 @@ spec:
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
+          - "--app-url={{inputs.parameters.app-url}}"
+          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
           - "--target={{inputs.parameters.target}}"
           - "--node={{inputs.parameters.node}}"
           - "--switchover-first={{inputs.parameters.switchover-first}}"
-          - "--hold-seconds={{inputs.parameters.hold-seconds}}"
           - "--eviction-seconds={{inputs.parameters.eviction-seconds}}"
           - "--delete-emptydir-data={{inputs.parameters.delete-emptydir-data}}"
           - "--force={{inputs.parameters.force}}"
           - "--empty-dir={{inputs.parameters.empty-dir}}"
           - "--unmanaged={{inputs.parameters.unmanaged}}"
-          - "--spread-members={{inputs.parameters.spread-members}}"
           - "--max-write-downtime-seconds={{inputs.parameters.max-write-downtime-seconds}}"
           - "--max-lost-writes={{inputs.parameters.max-lost-writes}}"
           - "--steady-seconds={{inputs.parameters.steady-seconds}}"
@@ -492,8 +497,8 @@ spec:
           - "--abort-no-quorum-seconds={{inputs.parameters.abort-no-quorum-seconds}}"
           - "--abort-no-primary-seconds={{inputs.parameters.abort-no-primary-seconds}}"
           - "--abort-write-downtime-seconds={{inputs.parameters.abort-write-downtime-seconds}}"
-          - "--app-url={{inputs.parameters.app-url}}"
-          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
+          - "--hold-seconds={{inputs.parameters.hold-seconds}}"
+          - "--spread-members={{inputs.parameters.spread-members}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -639,16 +644,16 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: app-url
+          - name: app-verify-tls
           - name: target
           - name: node
           - name: switchover-first
-          - name: hold-seconds
           - name: eviction-seconds
           - name: delete-emptydir-data
           - name: force
           - name: empty-dir
           - name: unmanaged
-          - name: spread-members
           - name: max-write-downtime-seconds
           - name: max-lost-writes
           - name: steady-seconds
@@ -660,8 +665,8 @@ spec:
           - name: abort-no-quorum-seconds
           - name: abort-no-primary-seconds
           - name: abort-write-downtime-seconds
-          - name: app-url
-          - name: app-verify-tls
+          - name: hold-seconds
+          - name: spread-members
           - name: s3-prefix
             valueFrom:
               configMapKeyRef:
@@ -1229,14 +1234,16 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
+                - name: app-url
+                  value: '{{workflow.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{workflow.parameters.app-verify-tls}}'
                 - name: target
                   value: '{{workflow.parameters.target}}'
                 - name: node
                   value: '{{inputs.parameters.node}}'
                 - name: switchover-first
                   value: '{{workflow.parameters.switchover-first}}'
-                - name: hold-seconds
-                  value: '{{workflow.parameters.hold-seconds}}'
                 - name: eviction-seconds
                   value: '{{workflow.parameters.eviction-seconds}}'
                 - name: delete-emptydir-data
@@ -1247,8 +1254,6 @@ spec:
                   value: '{{workflow.parameters.empty-dir}}'
                 - name: unmanaged
                   value: '{{workflow.parameters.unmanaged}}'
-                - name: spread-members
-                  value: '{{workflow.parameters.spread-members}}'
                 - name: max-write-downtime-seconds
                   value: '{{workflow.parameters.max-write-downtime-seconds}}'
                 - name: max-lost-writes
@@ -1271,10 +1276,10 @@ spec:
                   value: '{{workflow.parameters.abort-no-primary-seconds}}'
                 - name: abort-write-downtime-seconds
                   value: '{{workflow.parameters.abort-write-downtime-seconds}}'
-                - name: app-url
-                  value: '{{workflow.parameters.app-url}}'
-                - name: app-verify-tls
-                  value: '{{workflow.parameters.app-verify-tls}}'
+                - name: hold-seconds
+                  value: '{{workflow.parameters.hold-seconds}}'
+                - name: spread-members
+                  value: '{{workflow.parameters.spread-members}}'
             template: drain-measure
         - - name: drill-report
             arguments:
@@ -1344,6 +1349,10 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
+                - name: app-url
+                  value: '{{workflow.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{workflow.parameters.app-verify-tls}}'
                 - name: target
                   value: '{{workflow.parameters.target}}'
                 - name: node
@@ -1360,10 +1369,6 @@ spec:
                   value: '{{workflow.parameters.empty-dir}}'
                 - name: unmanaged
                   value: '{{workflow.parameters.unmanaged}}'
-                - name: app-url
-                  value: '{{workflow.parameters.app-url}}'
-                - name: app-verify-tls
-                  value: '{{workflow.parameters.app-verify-tls}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
             template: node-drain-drill-drain-preflight-run
@@ -1381,6 +1386,8 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: app-url
+          - name: app-verify-tls
           - name: target
           - name: node
           - name: switchover-first
@@ -1389,8 +1396,6 @@ spec:
           - name: force
           - name: empty-dir
           - name: unmanaged
-          - name: app-url
-          - name: app-verify-tls
           - name: dry-run
       outputs:
         parameters:
@@ -1417,6 +1422,10 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{inputs.parameters.cluster}}'
+                - name: app-url
+                  value: '{{inputs.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{inputs.parameters.app-verify-tls}}'
                 - name: target
                   value: '{{inputs.parameters.target}}'
                 - name: node
@@ -1433,10 +1442,6 @@ spec:
                   value: '{{inputs.parameters.empty-dir}}'
                 - name: unmanaged
                   value: '{{inputs.parameters.unmanaged}}'
-                - name: app-url
-                  value: '{{inputs.parameters.app-url}}'
-                - name: app-verify-tls
-                  value: '{{inputs.parameters.app-verify-tls}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
             template: drain-preflight

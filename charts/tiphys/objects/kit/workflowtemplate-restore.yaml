@@ -214,26 +214,26 @@ spec:
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
+          - "--until={{inputs.parameters.until}}"
+          - "--until-gtid={{inputs.parameters.until-gtid}}"
+          - "--before-gtid={{inputs.parameters.before-gtid}}"
+          - "--skip-gtid={{inputs.parameters.skip-gtid}}"
           - "--backup={{inputs.parameters.backup}}"
           - "--from-cluster={{inputs.parameters.from-cluster}}"
           - "--schemas={{inputs.parameters.schemas}}"
           - "--tables={{inputs.parameters.tables}}"
           - "--invisible-key={{inputs.parameters.invisible-key}}"
+          - "--accept-missing={{inputs.parameters.accept-missing}}"
+          - "--keep-events-disabled={{inputs.parameters.keep-events-disabled}}"
+          - "--like={{inputs.parameters.like}}"
+          - "--abandon={{inputs.parameters.abandon}}"
+          - "--dry-run={{inputs.parameters.dry-run}}"
           - "--version={{inputs.parameters.version}}"
-          - "--until={{inputs.parameters.until}}"
-          - "--until-gtid={{inputs.parameters.until-gtid}}"
-          - "--before-gtid={{inputs.parameters.before-gtid}}"
-          - "--skip-gtid={{inputs.parameters.skip-gtid}}"
           - "--servers={{inputs.parameters.servers}}"
           - "--clone={{inputs.parameters.clone}}"
           - "--mycnf={{inputs.parameters.mycnf}}"
-          - "--accept-missing={{inputs.parameters.accept-missing}}"
-          - "--like={{inputs.parameters.like}}"
           - "--routers={{inputs.parameters.routers}}"
           - "--storage={{inputs.parameters.storage}}"
-          - "--keep-events-disabled={{inputs.parameters.keep-events-disabled}}"
-          - "--abandon={{inputs.parameters.abandon}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -393,26 +393,26 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
           - name: backup
           - name: from-cluster
           - name: schemas
           - name: tables
           - name: invisible-key
+          - name: accept-missing
+          - name: keep-events-disabled
+          - name: like
+          - name: abandon
+          - name: dry-run
           - name: version
-          - name: until
-          - name: until-gtid
-          - name: before-gtid
-          - name: skip-gtid
           - name: servers
           - name: clone
           - name: mycnf
-          - name: accept-missing
-          - name: like
           - name: routers
           - name: storage
-          - name: keep-events-disabled
-          - name: abandon
-          - name: dry-run
           - name: can-ask
             value: "false"
       outputs:
@@ -473,6 +473,17 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/request
+          - name: plan
+            description: What the run would do, if it waits for approval.
+            globalName: plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/plan
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: asks-approval
             valueFrom:
               default: "false"
@@ -507,13 +518,13 @@ spec:
           - "--backup={{inputs.parameters.backup}}"
           - "--like={{inputs.parameters.like}}"
           - "--servers={{inputs.parameters.servers}}"
+          - "--start-with={{inputs.parameters.start-with}}"
           - "--routers={{inputs.parameters.routers}}"
           - "--storage={{inputs.parameters.storage}}"
           - "--version={{inputs.parameters.version}}"
           - "--mycnf={{inputs.parameters.mycnf}}"
           - "--environment={{inputs.parameters.environment}}"
           - "--drills={{inputs.parameters.drills}}"
-          - "--start-with={{inputs.parameters.start-with}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -678,13 +689,13 @@ spec:
           - name: backup
           - name: like
           - name: servers
+          - name: start-with
           - name: routers
           - name: storage
           - name: version
           - name: mycnf
           - name: environment
           - name: drills
-          - name: start-with
           - name: request
             value: ''
           - name: can-ask
@@ -1063,6 +1074,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: asks-approval
             valueFrom:
               default: "false"
@@ -1094,25 +1110,25 @@ spec:
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
-          - "--backup={{inputs.parameters.backup}}"
-          - "--from-cluster={{inputs.parameters.from-cluster}}"
-          - "--create={{inputs.parameters.create}}"
-          - "--schemas={{inputs.parameters.schemas}}"
-          - "--tables={{inputs.parameters.tables}}"
-          - "--replace={{inputs.parameters.replace}}"
-          - "--invisible-key={{inputs.parameters.invisible-key}}"
-          - "--accept-missing={{inputs.parameters.accept-missing}}"
-          - "--parallel={{inputs.parameters.parallel}}"
           - "--until={{inputs.parameters.until}}"
           - "--until-gtid={{inputs.parameters.until-gtid}}"
           - "--before-gtid={{inputs.parameters.before-gtid}}"
           - "--skip-gtid={{inputs.parameters.skip-gtid}}"
-          - "--grow-to={{inputs.parameters.grow-to}}"
+          - "--backup={{inputs.parameters.backup}}"
+          - "--from-cluster={{inputs.parameters.from-cluster}}"
+          - "--schemas={{inputs.parameters.schemas}}"
+          - "--tables={{inputs.parameters.tables}}"
+          - "--invisible-key={{inputs.parameters.invisible-key}}"
+          - "--accept-missing={{inputs.parameters.accept-missing}}"
           - "--keep-events-disabled={{inputs.parameters.keep-events-disabled}}"
           - "--like={{inputs.parameters.like}}"
-          - "--chosen={{inputs.parameters.chosen}}"
           - "--abandon={{inputs.parameters.abandon}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--create={{inputs.parameters.create}}"
+          - "--replace={{inputs.parameters.replace}}"
+          - "--parallel={{inputs.parameters.parallel}}"
+          - "--grow-to={{inputs.parameters.grow-to}}"
+          - "--chosen={{inputs.parameters.chosen}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1272,25 +1288,25 @@ spec:
       inputs:
         parameters:
           - name: cluster
-          - name: backup
-          - name: from-cluster
-          - name: create
-          - name: schemas
-          - name: tables
-          - name: replace
-          - name: invisible-key
-          - name: accept-missing
-          - name: parallel
           - name: until
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
-          - name: grow-to
+          - name: backup
+          - name: from-cluster
+          - name: schemas
+          - name: tables
+          - name: invisible-key
+          - name: accept-missing
           - name: keep-events-disabled
           - name: like
-          - name: chosen
           - name: abandon
           - name: dry-run
+          - name: create
+          - name: replace
+          - name: parallel
+          - name: grow-to
+          - name: chosen
           - name: can-ask
             value: "false"
       outputs:
@@ -1416,11 +1432,16 @@ spec:
               default: ''
               path: /tmp/outputs/old-rows
           - name: plan
-            description: What a dry run would do, or what was abandoned.
+            description: What the run would do, in a dry run or before an approval, or what was abandoned.
             globalName: plan
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: asks-approval
             valueFrom:
               default: "false"
@@ -1468,24 +1489,6 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
-                - name: backup
-                  value: '{{workflow.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{workflow.parameters.from-cluster}}'
-                - name: create
-                  value: '{{workflow.parameters.create}}'
-                - name: schemas
-                  value: '{{workflow.parameters.schemas}}'
-                - name: tables
-                  value: '{{workflow.parameters.tables}}'
-                - name: replace
-                  value: '{{workflow.parameters.replace}}'
-                - name: invisible-key
-                  value: '{{workflow.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{workflow.parameters.accept-missing}}'
-                - name: parallel
-                  value: '{{workflow.parameters.parallel}}'
                 - name: until
                   value: '{{workflow.parameters.until}}'
                 - name: until-gtid
@@ -1494,18 +1497,36 @@ spec:
                   value: '{{workflow.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{workflow.parameters.skip-gtid}}'
-                - name: grow-to
-                  value: '{{workflow.parameters.servers}}'
+                - name: backup
+                  value: '{{workflow.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{workflow.parameters.from-cluster}}'
+                - name: schemas
+                  value: '{{workflow.parameters.schemas}}'
+                - name: tables
+                  value: '{{workflow.parameters.tables}}'
+                - name: invisible-key
+                  value: '{{workflow.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{workflow.parameters.accept-missing}}'
                 - name: keep-events-disabled
                   value: '{{workflow.parameters.keep-events-disabled}}'
                 - name: like
                   value: '{{workflow.parameters.like}}'
-                - name: chosen
-                  value: ''
                 - name: abandon
                   value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: create
+                  value: '{{workflow.parameters.create}}'
+                - name: replace
+                  value: '{{workflow.parameters.replace}}'
+                - name: parallel
+                  value: '{{workflow.parameters.parallel}}'
+                - name: grow-to
+                  value: '{{workflow.parameters.servers}}'
+                - name: chosen
+                  value: ''
             template: restore-gate-1
             when: '{{workflow.parameters.create}} != true'
     - metadata:
@@ -1640,6 +1661,14 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
+                - name: until
+                  value: '{{workflow.parameters.until}}'
+                - name: until-gtid
+                  value: '{{workflow.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{workflow.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{workflow.parameters.skip-gtid}}'
                 - name: backup
                   value: '{{workflow.parameters.backup}}'
                 - name: from-cluster
@@ -1650,36 +1679,28 @@ spec:
                   value: '{{workflow.parameters.tables}}'
                 - name: invisible-key
                   value: '{{workflow.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{workflow.parameters.accept-missing}}'
+                - name: keep-events-disabled
+                  value: '{{workflow.parameters.keep-events-disabled}}'
+                - name: like
+                  value: '{{workflow.parameters.like}}'
+                - name: abandon
+                  value: '{{workflow.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
                 - name: version
                   value: '{{workflow.parameters.version}}'
-                - name: until
-                  value: '{{workflow.parameters.until}}'
-                - name: until-gtid
-                  value: '{{workflow.parameters.until-gtid}}'
-                - name: before-gtid
-                  value: '{{workflow.parameters.before-gtid}}'
-                - name: skip-gtid
-                  value: '{{workflow.parameters.skip-gtid}}'
                 - name: servers
                   value: '{{workflow.parameters.servers}}'
                 - name: clone
                   value: '{{workflow.parameters.clone}}'
                 - name: mycnf
                   value: '{{workflow.parameters.mycnf}}'
-                - name: accept-missing
-                  value: '{{workflow.parameters.accept-missing}}'
-                - name: like
-                  value: '{{workflow.parameters.like}}'
                 - name: routers
                   value: '{{workflow.parameters.routers}}'
                 - name: storage
                   value: '{{workflow.parameters.storage}}'
-                - name: keep-events-disabled
-                  value: '{{workflow.parameters.keep-events-disabled}}'
-                - name: abandon
-                  value: '{{workflow.parameters.abandon}}'
-                - name: dry-run
-                  value: '{{workflow.parameters.dry-run}}'
                 - name: can-ask
                   value: "true"
             template: find-backup
@@ -1694,6 +1715,8 @@ spec:
                   value: '{{workflow.parameters.like}}'
                 - name: servers
                   value: '{{workflow.parameters.servers}}'
+                - name: start-with
+                  value: '{{steps.find-backup.outputs.parameters.servers}}'
                 - name: routers
                   value: '{{workflow.parameters.routers}}'
                 - name: storage
@@ -1706,8 +1729,6 @@ spec:
                   value: '{{workflow.parameters.environment}}'
                 - name: drills
                   value: '{{workflow.parameters.drills}}'
-                - name: start-with
-                  value: '{{steps.find-backup.outputs.parameters.servers}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: clone-backup
@@ -1775,24 +1796,6 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
-                - name: backup
-                  value: '{{workflow.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{workflow.parameters.from-cluster}}'
-                - name: create
-                  value: '{{workflow.parameters.create}}'
-                - name: schemas
-                  value: '{{workflow.parameters.schemas}}'
-                - name: tables
-                  value: '{{workflow.parameters.tables}}'
-                - name: replace
-                  value: '{{workflow.parameters.replace}}'
-                - name: invisible-key
-                  value: '{{workflow.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{workflow.parameters.accept-missing}}'
-                - name: parallel
-                  value: '{{workflow.parameters.parallel}}'
                 - name: until
                   value: '{{workflow.parameters.until}}'
                 - name: until-gtid
@@ -1801,18 +1804,36 @@ spec:
                   value: '{{workflow.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{workflow.parameters.skip-gtid}}'
-                - name: grow-to
-                  value: '{{workflow.parameters.servers}}'
+                - name: backup
+                  value: '{{workflow.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{workflow.parameters.from-cluster}}'
+                - name: schemas
+                  value: '{{workflow.parameters.schemas}}'
+                - name: tables
+                  value: '{{workflow.parameters.tables}}'
+                - name: invisible-key
+                  value: '{{workflow.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{workflow.parameters.accept-missing}}'
                 - name: keep-events-disabled
                   value: '{{workflow.parameters.keep-events-disabled}}'
                 - name: like
                   value: '{{workflow.parameters.like}}'
-                - name: chosen
-                  value: '{{steps.find-backup.outputs.parameters.found}}'
                 - name: abandon
                   value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: create
+                  value: '{{workflow.parameters.create}}'
+                - name: replace
+                  value: '{{workflow.parameters.replace}}'
+                - name: parallel
+                  value: '{{workflow.parameters.parallel}}'
+                - name: grow-to
+                  value: '{{workflow.parameters.servers}}'
+                - name: chosen
+                  value: '{{steps.find-backup.outputs.parameters.found}}'
             template: restore-backup
             when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true'
     - name: create-and-restore-approved
@@ -1831,25 +1852,25 @@ spec:
       inputs:
         parameters:
           - name: cluster
-          - name: backup
-          - name: from-cluster
-          - name: create
-          - name: schemas
-          - name: tables
-          - name: replace
-          - name: invisible-key
-          - name: accept-missing
-          - name: parallel
           - name: until
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
-          - name: grow-to
+          - name: backup
+          - name: from-cluster
+          - name: schemas
+          - name: tables
+          - name: invisible-key
+          - name: accept-missing
           - name: keep-events-disabled
           - name: like
-          - name: chosen
           - name: abandon
           - name: dry-run
+          - name: create
+          - name: replace
+          - name: parallel
+          - name: grow-to
+          - name: chosen
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1862,24 +1883,6 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
-                - name: create
-                  value: '{{inputs.parameters.create}}'
-                - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
                 - name: until
                   value: '{{inputs.parameters.until}}'
                 - name: until-gtid
@@ -1888,18 +1891,36 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
-                - name: grow-to
-                  value: '{{inputs.parameters.grow-to}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
                 - name: like
                   value: '{{inputs.parameters.like}}'
-                - name: chosen
-                  value: '{{inputs.parameters.chosen}}'
                 - name: abandon
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
                 - name: can-ask
                   value: "true"
             template: restore-gate-1-restore-run
@@ -1908,24 +1929,6 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
-                - name: create
-                  value: '{{inputs.parameters.create}}'
-                - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
                 - name: until
                   value: '{{inputs.parameters.until}}'
                 - name: until-gtid
@@ -1934,43 +1937,61 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
-                - name: grow-to
-                  value: '{{inputs.parameters.grow-to}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
                 - name: like
                   value: '{{inputs.parameters.like}}'
-                - name: chosen
-                  value: '{{inputs.parameters.chosen}}'
                 - name: abandon
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
             template: restore-gate-1-approved
             when: '{{steps.restore.outputs.parameters.asks-approval}} == true'
     - name: restore-gate-1-approved
       inputs:
         parameters:
           - name: cluster
-          - name: backup
-          - name: from-cluster
-          - name: create
-          - name: schemas
-          - name: tables
-          - name: replace
-          - name: invisible-key
-          - name: accept-missing
-          - name: parallel
           - name: until
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
-          - name: grow-to
+          - name: backup
+          - name: from-cluster
+          - name: schemas
+          - name: tables
+          - name: invisible-key
+          - name: accept-missing
           - name: keep-events-disabled
           - name: like
-          - name: chosen
           - name: abandon
           - name: dry-run
+          - name: create
+          - name: replace
+          - name: parallel
+          - name: grow-to
+          - name: chosen
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1985,24 +2006,6 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
-                - name: create
-                  value: '{{inputs.parameters.create}}'
-                - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
                 - name: until
                   value: '{{inputs.parameters.until}}'
                 - name: until-gtid
@@ -2011,18 +2014,36 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
-                - name: grow-to
-                  value: '{{inputs.parameters.grow-to}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
                 - name: like
                   value: '{{inputs.parameters.like}}'
-                - name: chosen
-                  value: '{{inputs.parameters.chosen}}'
                 - name: abandon
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
             template: restore-gate-1
     - name: create-and-restore-create-and-restore-run
       outputs:
@@ -2102,25 +2123,25 @@ spec:
       inputs:
         parameters:
           - name: cluster
-          - name: backup
-          - name: from-cluster
-          - name: create
-          - name: schemas
-          - name: tables
-          - name: replace
-          - name: invisible-key
-          - name: accept-missing
-          - name: parallel
           - name: until
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
-          - name: grow-to
+          - name: backup
+          - name: from-cluster
+          - name: schemas
+          - name: tables
+          - name: invisible-key
+          - name: accept-missing
           - name: keep-events-disabled
           - name: like
-          - name: chosen
           - name: abandon
           - name: dry-run
+          - name: create
+          - name: replace
+          - name: parallel
+          - name: grow-to
+          - name: chosen
           - name: can-ask
       outputs:
         parameters:
@@ -2141,24 +2162,6 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
-                - name: create
-                  value: '{{inputs.parameters.create}}'
-                - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
                 - name: until
                   value: '{{inputs.parameters.until}}'
                 - name: until-gtid
@@ -2167,18 +2170,36 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
-                - name: grow-to
-                  value: '{{inputs.parameters.grow-to}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
                 - name: like
                   value: '{{inputs.parameters.like}}'
-                - name: chosen
-                  value: '{{inputs.parameters.chosen}}'
                 - name: abandon
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: restore-gate-1-restore-run-slot
@@ -2189,25 +2210,25 @@ spec:
       inputs:
         parameters:
           - name: cluster
-          - name: backup
-          - name: from-cluster
-          - name: create
-          - name: schemas
-          - name: tables
-          - name: replace
-          - name: invisible-key
-          - name: accept-missing
-          - name: parallel
           - name: until
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
-          - name: grow-to
+          - name: backup
+          - name: from-cluster
+          - name: schemas
+          - name: tables
+          - name: invisible-key
+          - name: accept-missing
           - name: keep-events-disabled
           - name: like
-          - name: chosen
           - name: abandon
           - name: dry-run
+          - name: create
+          - name: replace
+          - name: parallel
+          - name: grow-to
+          - name: chosen
           - name: can-ask
       outputs:
         parameters:
@@ -2226,24 +2247,6 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
-                - name: create
-                  value: '{{inputs.parameters.create}}'
-                - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
                 - name: until
                   value: '{{inputs.parameters.until}}'
                 - name: until-gtid
@@ -2252,18 +2255,36 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
-                - name: grow-to
-                  value: '{{inputs.parameters.grow-to}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
                 - name: like
                   value: '{{inputs.parameters.like}}'
-                - name: chosen
-                  value: '{{inputs.parameters.chosen}}'
                 - name: abandon
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: restore-backup
@@ -2274,25 +2295,25 @@ spec:
       inputs:
         parameters:
           - name: cluster
-          - name: backup
-          - name: from-cluster
-          - name: create
-          - name: schemas
-          - name: tables
-          - name: replace
-          - name: invisible-key
-          - name: accept-missing
-          - name: parallel
           - name: until
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
-          - name: grow-to
+          - name: backup
+          - name: from-cluster
+          - name: schemas
+          - name: tables
+          - name: invisible-key
+          - name: accept-missing
           - name: keep-events-disabled
           - name: like
-          - name: chosen
           - name: abandon
           - name: dry-run
+          - name: create
+          - name: replace
+          - name: parallel
+          - name: grow-to
+          - name: chosen
           - name: can-ask
       outputs:
         parameters:
@@ -2311,24 +2332,6 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{inputs.parameters.cluster}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
-                - name: create
-                  value: '{{inputs.parameters.create}}'
-                - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
                 - name: until
                   value: '{{inputs.parameters.until}}'
                 - name: until-gtid
@@ -2337,18 +2340,36 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
-                - name: grow-to
-                  value: '{{inputs.parameters.grow-to}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
                 - name: like
                   value: '{{inputs.parameters.like}}'
-                - name: chosen
-                  value: '{{inputs.parameters.chosen}}'
                 - name: abandon
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: restore-gate-1-restore-run-lock

@@ -182,6 +182,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/next-command
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: asks-approval
             valueFrom:
               default: "false"
@@ -263,7 +268,7 @@ spec:
       timeout: "5m"
     - name: afterwards
       steps:
-        - - name: drill-undo
+        - - name: roll-back
             arguments:
               parameters:
                 - name: cluster
@@ -274,7 +279,7 @@ spec:
               error: true
               failed: true
             template: drill-undo
-            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && {{workflow.status}} != Succeeded'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
         - - name: tiphys-notify
             continueOn:
               error: true

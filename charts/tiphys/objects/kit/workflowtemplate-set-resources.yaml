@@ -215,6 +215,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: asks-approval
             valueFrom:
               default: "false"
@@ -296,15 +301,18 @@ spec:
       timeout: "60m"
     - name: afterwards
       steps:
-        - - name: drill-undo
+        - - name: roll-back
             arguments:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
                 - name: keep-ledger
                   value: "false"
+            continueOn:
+              error: true
+              failed: true
             template: drill-undo
-            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true'
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
         - - name: tiphys-notify
             continueOn:
               error: true

@@ -95,10 +95,12 @@ def test_only_the_approval_step_sets_approved() -> None:
 
 
 def test_game_day_takes_a_mutex_but_no_drill_semaphore() -> None:
-    locks = build().to_dict()["spec"]["synchronization"]
-    assert "semaphores" not in locks
-    [mutex] = locks["mutexes"]
-    assert mutex["name"].endswith(": 'game-day-'}}{{workflow.parameters.cluster}}")
+    requests = [each["synchronization"] for each in build().to_dict()["spec"]["templates"] if "synchronization" in each]
+    assert requests
+    for locks in requests:
+        assert "semaphores" not in locks
+        [mutex] = locks["mutexes"]
+        assert mutex["name"].endswith(": 'game-day-'}}{{workflow.parameters.cluster}}")
 
 
 def test_comparability_depends_on_load_but_not_on_budgets() -> None:
