@@ -2,11 +2,11 @@
 
 import json
 import os
+import re
 import signal
-import time
 import uuid
 from collections import Counter, defaultdict
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, contextmanager, suppress
 
 import mysql.connector
 
@@ -17,6 +17,7 @@ from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
 from steps.cluster.topology import server_addresses
 from steps.core.errors import StepError
+from steps.core.polling import poll
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from tests.help.mysql.server_state import SYSTEM_SCHEMAS, SYSTEM_USERS, quote
 from tests.scenarios.cluster_health import wait_until_healthy
@@ -142,7 +143,7 @@ class Subject:
         return self.platform.ended(run)
 
     def kill_after_first_change(self, runbook, parameters, *, stop=False, lock_is_enough=False):
-        """Start a run, and kill its step once it has changed something. Return the run's name and the killed pod's.
+        """Start a run, and kill its step once it has changed something. Return the run, and whether it was hit.
 
         The step is paused with SIGSTOP while the cluster is read, and runs only briefly between two readings, so it
         cannot finish unnoticed. The lock and the rows of test clients do not count as changes.
@@ -161,32 +162,35 @@ class Subject:
             before = read()
             assert before, "the cluster cannot be read"
             run = self.platform.submit(runbook, cluster=self.name, **parameters)
-            while step := wait_for(lambda: self._step_or_end(run), "a step", RUN_SECONDS)[0]:
-                pod, pid, log = step
-                with suppress(ProcessLookupError):
-                    while "step-finished" not in log.read_text():
-                        os.kill(pid, signal.SIGSTOP)
-                        paused = time.monotonic()
+            for _ in poll(RUN_SECONDS, interval=0.01):
+                for pod in self.kube.all("pods", f"{WORKFLOW_LABEL}={run}", "status.phase=Running"):
+                    with self._paused(pod["metadata"]["uid"]) as pid:
                         is_locked = self.lock()
-                        has_started = is_locked if lock_is_enough else read() != before
-                        if has_started and "step-finished" not in log.read_text():
+                        if pid and (is_locked if lock_is_enough else read() != before):
                             if stop:
                                 self.kube.patch("workflows", run, {"spec": {"shutdown": "Stop"}})
                             os.kill(pid, signal.SIGKILL)
-                            return run, pod
-                        os.kill(pid, signal.SIGCONT)
-                        time.sleep((time.monotonic() - paused) / 3)
-        return run, None
+                            return run, True
+                if phase(self.platform, run) in FINAL_PHASES:
+                    break
+        return run, False
 
-    def _step_or_end(self, run):
-        """Return `[(pod, PID, log)]` for a step that is at work, `[None]` if the run has ended, and else nothing."""
-        for pod in self.kube.all("pods", f"{WORKFLOW_LABEL}={run}"):
-            uid = pod["metadata"]["uid"]
-            pid = main_process(self.platform.home, uid, "main")
-            log = self.platform.home / "pods" / uid / "main.log"
-            if pid and "step-finished" not in log.read_text():
-                return [(name_of(pod), pid, log)]
-        return [None] if phase(self.platform, run) in FINAL_PHASES else []
+    @contextmanager
+    def _paused(self, uid):
+        """Pause the process of a step's pod. Yield its PID if the step has started and not finished, or else None."""
+        pid = main_process(self.platform.home, uid, "main")
+        _send(pid, signal.SIGSTOP)
+        try:
+            log = (self.platform.home / "pods" / uid / "main.log").read_text() if pid else ""
+            yield pid if "step-started" in log and not re.search("step-(finished|failed)", log) else None
+        finally:
+            _send(pid, signal.SIGCONT)
+
+
+def _send(pid, number):
+    if pid:
+        with suppress(ProcessLookupError):
+            os.kill(pid, number)
 
 
 def _checksums(connection):

@@ -116,7 +116,7 @@ class Case:
         assert killed, f"{run} ended before a change was seen. Give it more to do in SITUATIONS.\n{self.logs(run)}"
         assert subject.locks_seen or not self.declaration.cluster_lock, "it changed the cluster without the lock"
         done = subject.ended(run)
-        assert exit_codes(done).count(137) == 1, f"the kill of {killed} did not end it:\n{self.logs(run)}"
+        assert exit_codes(done).count(137) == 1, f"the kill did not end a step:\n{self.logs(run)}"
         return done
 
     def logs(self, run):
@@ -253,7 +253,7 @@ def test_run_that_waits_for_approval_blocks_nothing_and_is_refused_if_its_plan_g
     assert not subject.lock()
 
     # The first two need the mutex of repairs. The third needs both mutexes and the only slot.
-    platform.succeeds("repair-cluster", cluster=cluster, dry_run="false")
+    assert approve(until_form("repair-cluster", dry_run="false")).phase == "Succeeded"
     assert approve(until_form("purge-binlogs", keep=0)).phase == "Succeeded"
     assert approve(until_form("scale-cluster", servers=4)).phase == "Succeeded"
 
