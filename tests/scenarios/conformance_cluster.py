@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager, suppress
 
 import mysql.connector
 
-from steps.clients.kube.pods import is_ready, name_of
+from steps.clients.kube.pods import is_ready, is_terminating, name_of
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock, journal
@@ -35,7 +35,8 @@ TABLES = f"SELECT table_schema, table_name FROM information_schema.tables WHERE 
 QUERIES = [
     ("data", f"SELECT schema_name FROM information_schema.schemata WHERE schema_name NOT IN ({SYSTEM_SCHEMAS})"),
     ("data", f"{ACCOUNTS} WHERE user NOT REGEXP {SYSTEM_USERS}"),
-    ("passwords", f"{ACCOUNTS} WHERE user REGEXP '^(root|mysqladmin|mysqlrouter)'"),
+    # Each server has its own salt until it is cloned, so a new hash does not always mean a new password.
+    ("password hashes", f"{ACCOUNTS} WHERE user REGEXP '^(root|mysqladmin|mysqlrouter)'"),
     # The operator maintains the variables that identify the members.
     ("settings", "SELECT * FROM performance_schema.persisted_variables WHERE variable_name NOT RLIKE 'seeds|address'"),
     ("primary", "SELECT member_id FROM performance_schema.replication_group_members WHERE member_role = 'PRIMARY'"),
@@ -44,6 +45,12 @@ WRITES = (
     "SELECT object_schema, object_name, count_write FROM performance_schema.table_io_waits_summary_by_table"
     f" WHERE object_schema NOT IN ({SYSTEM_SCHEMAS}) AND count_write"
 )
+WORK_TABLES = (
+    "SELECT schema_name, table_name FROM information_schema.schemata"
+    " LEFT JOIN information_schema.tables ON table_schema = schema_name"
+    " WHERE schema_name LIKE 'tiphys%' AND IFNULL(table_name, '') NOT RLIKE '^restore|^import_definitions$'"
+)
+"""Finds everything in Tiphys's own schemas, except for the permanent records of restores and imports."""
 SPEC_ASPECTS = {"version": "version"} | dict.fromkeys(
     ("instances", "router", "podSpec", "datadirVolumeClaimTemplate"), "size"
 )
@@ -58,7 +65,9 @@ class Subject:
     def __init__(self, platform, bucket):
         self.platform, self.kube, self.bucket = platform, platform.kube, bucket
         self.name = f"conform-{uuid.uuid4().hex[:4]}"
+        self.secrets = [f"{self.name}-{account}" for account in ("root", "privsecrets", "router")]
         self.locks_seen = set()
+        self.is_reusable = True
 
     def deploy(self):
         """Deploy a cluster that every runbook can change: it can be upgraded and resized, and has no ClusterSet."""
@@ -105,6 +114,7 @@ class Subject:
             if name_of(pod) in connections:
                 restarts = sum(container["restartCount"] for container in pod["status"]["containerStatuses"])
                 state["servers"].add((name_of(pod), pod["metadata"]["uid"], restarts))
+        state["passwords"] = {item for item in state["objects"] if item[0] == "secrets" and item[1] in self.secrets}
         # The archiver keeps writing to binlogs/.
         state["bucket"] = {item for item in self.bucket.keys("").items() if not item[0].startswith("binlogs/")}
         return state
@@ -119,7 +129,7 @@ class Subject:
             state[aspect].add((*row, "on all servers" if servers == len(connections) else "on some servers"))
         for resource in resources:
             for item in self.kube.all(resource, f"!{WORKFLOW_LABEL}"):
-                content = json.dumps([item.get("spec"), item.get("data"), item["metadata"].get("deletionTimestamp")])
+                content = json.dumps([item.get("spec"), item.get("data"), is_terminating(item)], sort_keys=True)
                 state["objects"].add((resource, name_of(item), item["metadata"]["uid"], hash(content)))
         return state
 

@@ -14,7 +14,7 @@ from steps.cluster.locks import cluster_lock
 from steps.cluster.policy.declaration import PROTECTED
 from steps.core.errors import Refused
 from steps.core.runbook import Change, Disruption, declarations, lock_owner
-from tests.scenarios.conformance_cluster import RUN_SECONDS, STORAGE_CLASS, Subject
+from tests.scenarios.conformance_cluster import RUN_SECONDS, STORAGE_CLASS, WORK_TABLES, Subject
 from tests.scenarios.conformance_situations import SITUATIONS, Situation
 from tests.scenarios.platform_run import older_version, wait_for
 from tiphys.clients.cluster import Address, Cluster
@@ -69,18 +69,19 @@ def subject(request, platform, bucket, reusable):
     subject.locks_seen.clear()
     yield subject
     resource = platform.kube.cluster(subject.name)
-    if request.session.testsfailed > failures or (resource.server_count, resource.version) != (3, older_version()):
+    is_standard = (resource.server_count, resource.version) == (3, older_version())
+    if request.session.testsfailed > failures or not (is_standard and subject.is_reusable):
         reusable.pop().delete()
 
 
 @pytest.fixture
-def case(request, subject, runbook, reusable):
+def case(subject, runbook):
     with ExitStack() as cleanup:
         situation = SITUATIONS[runbook](subject, cleanup) if runbook in SITUATIONS else Situation()
         case = Case(situation.subject or subject, declarations()[runbook], situation)
         yield case
-    if runbook not in SITUATIONS and case.changed(case.before, subject.state(), CHANGES):
-        reusable.pop().delete()  # Without a situation, only a new cluster gives the runbook something to do again.
+    # Without a situation, only a new cluster gives the runbook something to do again.
+    subject.is_reusable = runbook in SITUATIONS or not case.changed(case.before, subject.state(), CHANGES)
 
 
 class Case:
@@ -130,7 +131,7 @@ class Case:
         """Check that a run has left a healthy cluster and did only what is declared. Return the cluster's state."""
         subject = self.subject
         assert not subject.lock() and not cluster_lock.read(subject.kube.cluster(subject.name)), self.logs(done.name)
-        assert not any(subject.everywhere("SHOW SCHEMAS LIKE 'tiphys%'")), "work tables are left"
+        assert not any(subject.everywhere(WORK_TABLES)), "work tables are left"
         self.situation.heal()
         subject.wait_until_healthy()
         wait_for(lambda: "on some servers" not in str(subject.state()["data"]), "all servers to have the same data")
@@ -196,7 +197,7 @@ def test_dry_run_changes_nothing(case):
     after = case.subject.state()
     after["bucket"] = {(key, size) for key, size in after["bucket"] if not key.startswith(f"runs/{done.name}/")}
     assert not case.changed(case.before, after, {*case.before, *after})
-    assert not case.subject.locks_seen and not any(case.subject.everywhere("SHOW SCHEMAS LIKE 'tiphys%'"))
+    assert not case.subject.locks_seen and not any(case.subject.everywhere(WORK_TABLES))
     assert not rollback_pods(done)
 
 
