@@ -70,7 +70,7 @@ def rows(workflow: Object, now: datetime | None = None) -> list[Row]:
                 is_lock = template == "wait-for-repairs" or re.search(
                     f"-{re.escape(str(name))}(-run|-slot|-lock)+$", template
                 )
-                is_hidden = bool(is_lock and (node.get("children") or node.get("phase") == "Succeeded"))
+                is_hidden = is_lock and bool(node.get("children") or node.get("phase") == "Succeeded")
                 if not is_hidden:
                     steps.append(_row(workflow, nodes, node, depth, now))
                 # Retry attempts have no rows, so the children of an attempt are listed directly under the retried step.
