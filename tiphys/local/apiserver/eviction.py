@@ -135,9 +135,9 @@ async def handle_binding(request: web.Request, target: Target, lifecycle: Lifecy
     obj["spec"]["nodeName"] = node
     dry = is_dry_run(request, body)
     lifecycle.update(PODS, target.namespace, name, obj, dry=dry, patched=True)
-    record = lifecycle.store.get(PODS, target.namespace, name)
-    if record is not None and not dry:
-        obj = copy_of(record)
+    bound = lifecycle.store.get(PODS, target.namespace, name)
+    if bound is not None and not dry:
+        obj = copy_of(bound)
         conditions = [
             item for item in (obj.get("status") or {}).get("conditions") or [] if item.get("type") != "PodScheduled"
         ]
