@@ -21,8 +21,7 @@ from steps.core.polling import poll
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from tests.help.mysql.server_state import SYSTEM_SCHEMAS, SYSTEM_USERS, quote
 from tests.scenarios.cluster_health import wait_until_healthy
-from tests.scenarios.conftest import UNSYNCED
-from tests.scenarios.platform_run import FINAL_PHASES, older_version, wait_for
+from tests.scenarios.platform_run import FINAL_PHASES, UNSYNCED, older_version, wait_for
 from tests.scenarios.run_steps import phase
 from tests.scenarios.shop_writers import Shop
 from tiphys.local.innodbcluster.names import ANNOTATION_OPERATOR

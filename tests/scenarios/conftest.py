@@ -7,14 +7,11 @@ from collections.abc import Iterator
 import pytest
 
 from tests.scenarios.operator_changes import Changes, recorded
-from tests.scenarios.platform_run import Platform, older_version, start, stop
+from tests.scenarios.platform_run import UNSYNCED, Platform, older_version, start, stop
 
 ITEM_SECONDS = 900
 """Timeout per test. The first test may also download programs and deploy a cluster on a busy machine."""
 
-
-UNSYNCED = "sync_binlog=0;innodb_flush_log_at_trx_commit=2"
-"""MySQL settings that help members catch up faster. A machine crash can then lose data, but a killed mysqld cannot."""
 
 LAST = ("backup", "restore", "game_day")
 """File name fragments of the scenarios that run last, because they leave data and workflows behind."""

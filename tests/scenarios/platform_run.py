@@ -34,6 +34,9 @@ FINAL_PHASES = ("Succeeded", "Failed", "Error")
 IN_PROCESS = ("submit", "logs", "report")
 """Frequent commands that run in the test's process, because starting the program costs more than they do."""
 
+UNSYNCED = "sync_binlog=0;innodb_flush_log_at_trx_commit=2"
+"""MySQL settings that help members catch up faster. A machine crash can then lose data, but a killed mysqld cannot."""
+
 
 def wait_for(check: Callable[[], Any], what: str, seconds: float = 180.0) -> Any:
     """Call `eventually` with a longer timeout and interval, because most checks query real servers."""
