@@ -92,6 +92,8 @@ def inspect_schema(connection: Connection, schema: str) -> SchemaContent:
     immovable = tuple(sorted(f"{kind} {name}" for kind, name in objects))
     marks_sql = f"SELECT number, note FROM {quoted(schema)}.{PROGRESS_TABLE}"
     marks = dict(query(connection, marks_sql)) if PROGRESS_TABLE in tables else {}
+    if not marks:
+        tables -= {PROGRESS_TABLE}  # It is empty if a load was killed right after creating it.
     requested = DataSet(**json.loads(marks[-1])) if -1 in marks else None
     return SchemaContent(True, tables, requested, frozenset(marks) - {-1}, immovable)
 

@@ -19,7 +19,7 @@ from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import Progress
 from steps.orchestration.inspection.judge import judge_facts
 from steps.runbooks.load_sample_data.data import BLOCK_ROWS, TABLES, plan_blocks
-from steps.runbooks.load_sample_data.load import DataSet, create_schema, inspect_schema, load
+from steps.runbooks.load_sample_data.load import PROGRESS_TABLE, DataSet, create_schema, inspect_schema, load
 from steps.runbooks.load_sample_data.step import LoadSampleDataOutputs, fill
 from tests.help.mysql.group import MEMBER, ROOT, Server
 
@@ -133,6 +133,13 @@ def test_interrupted_load_resumes_with_identical_rows(topology: Topology, connec
     assert filled(topology, "straight", SEVERAL_BLOCKS, parallel=4).change == "made"
     assert checksums(connection, "broken") == checksums(connection, "straight")
     assert filled(topology, "straight", SEVERAL_BLOCKS).change == "nothing"
+
+
+def test_load_that_was_killed_before_its_first_record_starts_again(topology: Topology, connection: Any) -> None:
+    create_schema(connection, "unrecorded", DataSet(SEVERAL_BLOCKS, 1))
+    query(connection, f"DELETE FROM unrecorded.{PROGRESS_TABLE}")
+    query(connection, f"DROP TABLE {', '.join(f'unrecorded.{table}' for table in TABLES)}")
+    assert filled(topology, "unrecorded").change == "made"
 
 
 def test_sample_data_satisfies_its_foreign_keys(topology: Topology, connection: Any) -> None:
