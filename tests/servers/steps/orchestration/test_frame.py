@@ -1,6 +1,7 @@
 """Tests of the frame with a small runbook that labels a cluster, against a real API server."""
 
 import json
+import signal
 from dataclasses import dataclass
 
 import pytest
@@ -115,6 +116,13 @@ def test_change_is_applied_and_a_repetition_has_nothing_to_do(kube, run):
     version = kube.cluster("demo").resource_version
     assert run().outputs == {"summary": "The cluster is blue."}
     assert kube.cluster("demo").resource_version == version
+
+
+def test_sigterm_is_not_caught_for_a_change_that_does_not_poll_for_it(run, monkeypatch):
+    handlers, before = [], signal.getsignal(signal.SIGTERM)
+    monkeypatch.setattr(Paint, "verify", lambda _: handlers.append(signal.getsignal(signal.SIGTERM)))
+    assert run().exit_code == 0
+    assert handlers == [before]
 
 
 def test_dry_run_shows_the_plan_and_writes_nothing(kube, run):

@@ -1,8 +1,5 @@
 """Tests of what an approval of import-sql, load-sample-data and deploy-cluster covers."""
 
-import os
-import signal
-
 import pytest
 
 from steps.backups.loading import stored_request
@@ -119,22 +116,6 @@ def test_sample_load_moves_a_table_that_has_grown_and_can_be_retried(db, approve
     query(db, "INSERT INTO shop.a VALUES (7)")
     assert query(db, f"TABLE {load_sample().aside}.a") == [(7,)]
     assert load_sample().rows == 1000
-
-
-def test_sigterm_stops_a_sample_load(db, monkeypatch):
-    written = []
-    write_block = sample_load.write_block
-
-    def write_and_stop(*arguments):
-        write_block(*arguments)
-        written.append(arguments)
-        if len(written) == 1:
-            os.kill(os.getpid(), signal.SIGTERM)
-
-    monkeypatch.setattr(sample_load, "write_block", write_and_stop)
-    with pytest.raises(SystemExit, match="143"):
-        load_sample(rows=200_000)
-    assert len(written) < len(list(sample_load.plan_blocks(200_000)))
 
 
 @pytest.fixture

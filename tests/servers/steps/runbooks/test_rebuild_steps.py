@@ -319,8 +319,10 @@ def test_approval_still_holds_after_more_transactions(kube, group, monkeypatch, 
 
 
 def test_stop_signal_ends_the_step_before_the_deletion(monkeypatch):
+    before = signal.getsignal(signal.SIGTERM)
+
     def delete(*_):
-        assert signal.getsignal(signal.SIGTERM) is signal.SIG_DFL
+        assert signal.getsignal(signal.SIGTERM) is before
         raise Killed
 
     monkeypatch.setattr(volume, "delete", delete)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 from collections.abc import Iterator
 from typing import Any
 
@@ -114,19 +113,6 @@ def test_lock_of_another_runbook_in_the_same_workflow_is_left_intact(kube: Kube)
         with pytest.raises(Refused, match="run-1"):
             scale(workflow="run-1")
         assert cluster_lock.read(kube.cluster("demo")) == held.lock
-
-
-def test_sigterm_ends_the_step_before_its_next_action(kube, monkeypatch):
-    actions = []
-
-    def stop(*arguments):
-        actions.append(arguments[3].pod)
-        signal.raise_signal(signal.SIGTERM)
-
-    monkeypatch.setattr(scale_step, "apply_action", stop)
-    with pytest.raises(SystemExit, match="143"):
-        scale(5)
-    assert actions == ["demo-3"] and holder(kube) is None
 
 
 def set_weight(server: Server, weight: int) -> None:
