@@ -111,7 +111,9 @@ def test_exit_handler_runs_undo_first_and_without_s3() -> None:
     (undo,), (late,), _, (last,) = templates[spec["onExit"]]["steps"]
     assert last["template"] == "tiphys-notify"
     assert undo["template"] == "drill-undo"
-    assert undo["when"] == "{{workflow.parameters.dry-run}} != true", "a dry run changes nothing"
-    assert late["template"] == "drill-late-report" and late["when"] == "{{workflow.status}} != Succeeded"
+    not_dry, not_refused = undo["when"].split(" && ")
+    assert "dry-run" in not_dry and "internal_unchanged" in not_refused
+    assert late["template"] == "drill-late-report"
+    assert late["when"] == undo["when"] + " && {{workflow.status}} != Succeeded"
     assert not any(item["name"].startswith("S3") for item in templates["drill-undo"]["container"]["env"])
     assert not templates["drill-undo"]["inputs"].get("artifacts")
