@@ -11,7 +11,6 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from dataclasses import replace as replaced
-from typing import Any
 
 import click
 
@@ -31,7 +30,7 @@ from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target
 from steps.backups.loading.unlogged import never_alone
 from steps.backups.physical.seeding.baseline import continuing, read_baseline
-from steps.backups.recovery.target import find_plan, parse_target, recovery_options
+from steps.backups.recovery.target import RecoveryOptions, find_plan, parse_target
 from steps.backups.scratch.cluster import scratch_name
 from steps.backups.scratch.load import provide_server
 from steps.backups.scratch.records import VerificationRequest, now
@@ -82,20 +81,8 @@ replace_option = option(
 )
 
 
-def _target_field(name: str) -> Any:
-    """Declare one of `recovery_options` as a field."""
-    declared: Any = recovery_options(click.Command(None))
-    [shared] = [each for each in declared.params if each.name == name]
-    return option_field(type=shared.type, default=None, help=shared.help)
-
-
 @dataclass(frozen=True, kw_only=True)
-class _Target(RunOptions):
-    until: str | None = _target_field("until")
-    until_gtid: str | None = _target_field("until_gtid")
-    before_gtid: str | None = _target_field("before_gtid")
-    skip_gtid: str | None = _target_field("skip_gtid")
-
+class _Target(RecoveryOptions, RunOptions):
     def target(self) -> RecoveryTarget:
         if (target := parse_target(self.until, self.until_gtid, self.before_gtid, self.skip_gtid)) is None:
             raise BadParameters(
