@@ -93,7 +93,7 @@ def import_file(file: StoredFile, target: Target, request: Request) -> Result:
             raise Temporary("A restore or import is running on this cluster. Wait for it, then run the import again.")
         state = None if request.dry_run else _end_earlier_imports(connection, target, file, found, request)
         if state is None:
-            if existing := _check_existing(connection, found, request):
+            if existing := check_existing(connection, found, request):
                 result.notes.append(f"Existing objects that it replaces: {join_names(existing)}.")
             if request.dry_run:
                 return result
@@ -106,7 +106,7 @@ def import_file(file: StoredFile, target: Target, request: Request) -> Result:
             try:
                 todo = actions(split(decoded(file.chunks("load"))), found)
                 warnings = stage(target, state, found, todo, request.parallel)
-                _check_existing(connection, found, request)
+                check_existing(connection, found, request)
                 plan, there = read_plan(connection, state), read_existing_objects(connection)
                 save_moves(connection, state, plan_moves(connection, plan.scope, there, state.id, False, plan.coverage))
             except BaseException:
@@ -161,7 +161,7 @@ def _check_schema(found: Survey, schema: str, existing: set[str]) -> None:
         raise Refused.because([reason])
 
 
-def _check_existing(connection: Connection, found: Survey, request: Request) -> list[str]:
+def check_existing(connection: Connection, found: Survey, request: Request) -> list[str]:
     """Return the file's objects that already exist. Raise Refused if there are any and `replace` is not set."""
     live = {(str(kind), Name(str(schema), str(name))) for kind, schema, name in query(connection, _OBJECTS)}
 

@@ -33,7 +33,7 @@ from steps.core.parameters import Text
 from steps.core.report.text import counted, join_names
 from steps.core.termination import fail_on_sigterm
 from steps.orchestration.frame.change import Change, Plan
-from steps.runbooks.import_sql.load import Request, Result, _check_existing, import_file
+from steps.runbooks.import_sql.load import Request, Result, check_existing, import_file
 from steps.runbooks.import_sql.runbook import RUNBOOK
 from steps.runbooks.import_sql.stored_file import StoredFile
 
@@ -98,7 +98,7 @@ class SqlImport(Change[ImportOptions, ImportOutputs]):
             with target.session() as connection:
                 if self._is_swapped_in(connection, result):
                     return Plan(actions=["finish an import of this file whose tables are already in place"], scope=())
-                existing = _check_existing(connection, result.found, self.request)
+                existing = check_existing(connection, result.found, self.request)
         lines = summary(result)
         if self.dry_run:
             lines.append(f"The file stays in the bucket. To import it, run: {self._command()}")
