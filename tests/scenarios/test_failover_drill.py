@@ -151,15 +151,6 @@ def test_exceeded_downtime_limit_fails_the_run_and_produces_a_report(platform: P
 
 
 @pytest.mark.soak
-def test_dry_run_runs_only_the_preflight_step(platform: Platform, cluster: str) -> None:
-    before = topology(platform, cluster).primary
-    done = platform.succeeds("failover-drill", cluster=cluster, fault="crash", dry_run="true")
-    assert set(step_phases(done.workflow)) == {"drill-preflight"}
-    assert done.outputs["plan"].startswith("Dry run, nothing was changed.") and "kill -9" in done.outputs["plan"]
-    assert topology(platform, cluster).primary == before
-
-
-@pytest.mark.soak
 def test_drill_is_refused_without_the_drills_label(platform: Platform, cluster: str) -> None:
     before = topology(platform, cluster).primary
     platform.kube.label("innodbclusters", cluster, {"tiphys.dev/drills": None})

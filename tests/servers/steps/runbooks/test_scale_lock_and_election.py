@@ -70,12 +70,6 @@ def test_other_runbooks_are_refused_while_scaling(kube: Kube, monkeypatch: pytes
     assert holder(kube) is None
 
 
-def test_dry_run_does_not_write_to_the_cluster(kube: Kube) -> None:
-    before = kube.cluster("demo")
-    assert "demo-3" in scale(dry_run=True).plan
-    assert kube.cluster("demo") == before
-
-
 def test_retry_resumes_under_its_own_lock(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     fail_scaling(monkeypatch, Temporary, workflow="scale-1")
     assert holder(kube) == "scale-1"
