@@ -36,7 +36,7 @@ from steps.drills.report.result import Result, evaluate
 from steps.drills.run import Drill
 from steps.drills.workload.attempts import Outcome
 from steps.drills.workload.verification import verify
-from steps.orchestration.rollback.step import drill_undo
+from steps.orchestration.rollback.step import roll_back_run
 from tiphys.local.process.launch import main_process
 from tiphys.local.process.processes import read_stat
 from tiphys.local.process.settings import NAMESPACE, Settings
@@ -173,7 +173,7 @@ def main(home: Path | None, cluster: str) -> None:
         try:
             line, result = experiment()
         finally:
-            drill_undo.function(NAMESPACE, cluster, name, False)
+            roll_back_run.function(NAMESPACE, cluster, name, False)
         wrong += not line["ok"]
         verdict = {"verdict": result.verdict.outcome, "reasons": result.verdict.reasons}
         print(json.dumps({"bench": name, **line, **verdict}), flush=True)

@@ -14,7 +14,7 @@ _SHARED_STEPS = {
     "drill-approval": ("steps.drills.approval:drill_approval", "Continue a drill if it has been approved."),
     "drill-late-report": ("steps.drills.report.step:drill_late_report", "Report on a drill that was stopped."),
     "drill-report": ("steps.drills.report.step:drill_report", "Compute a drill's verdict and write its report."),
-    "drill-undo": ("steps.orchestration.rollback.step:drill_undo", "Undo the changes that a drill made."),
+    "drill-undo": ("steps.orchestration.rollback.step:roll_back_run", "Undo the changes that a drill made."),
     "drill-verify": ("steps.drills.verify:drill_verify", "Check that every member has every acknowledged write."),
     "notify": ("steps.orchestration.notify.step:notify", "Report a run's failure or waiting approval."),
     "verify-remove": ("steps.backups.scratch.cluster:verify_remove", "Remove a verification's scratch cluster."),

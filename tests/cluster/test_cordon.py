@@ -15,7 +15,7 @@ from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.core.errors import Refused
 from steps.drills.faults.drain.fault import NAME, uncordon_all
-from steps.orchestration.rollback.step import drill_undo
+from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.reap.step import reap
 from tests.cluster.real import NAMESPACE, Real
 
@@ -112,10 +112,10 @@ def test_exit_handler_undoes_only_its_own_run_and_is_idempotent(
         drains, cluster, cluster_lock.ClusterLock(run, NAME, cluster_lock.now(), {"node": drained_node})
     )
     cordon.cordon(drains, drained_node, note(run))
-    drill_undo.function(namespace=NAMESPACE, cluster=cluster, workflow="another", keep_ledger=True)
+    roll_back_run.function(namespace=NAMESPACE, cluster=cluster, workflow="another", keep_ledger=True)
     assert state(real, drained_node) == (True, run)
     for _ in range(2):
-        drill_undo.function(namespace=NAMESPACE, cluster=cluster, workflow=run, keep_ledger=True)
+        roll_back_run.function(namespace=NAMESPACE, cluster=cluster, workflow=run, keep_ledger=True)
         assert (
             state(real, drained_node) == (False, "") and cluster_lock.read(real.get("innodbclusters", cluster)) is None
         )

@@ -137,7 +137,7 @@ class Subject:
         locks = [entry.lock for entry in journal.entries(self.kube) if entry.cluster == self.name]
         if resource := self.kube.find_cluster(self.name):
             locks.append(cluster_lock.read_annotation(resource))
-        names = {lock.fault for lock in locks if lock}
+        names = {lock.operation for lock in locks if lock}
         self.locks_seen |= names
         return names
 

@@ -15,7 +15,7 @@ from hera.workflows.models import Affinity, ContinueOn, EnvVar
 from steps.core.declare import StepCommand
 from steps.drills.measurement import FILE as MEASUREMENT
 from steps.drills.report.step import drill_late_report, drill_report
-from steps.orchestration.rollback.step import drill_undo
+from steps.orchestration.rollback.step import roll_back_run
 from workflows.building import forms
 from workflows.building.approval import approval_of, call_preflight
 from workflows.building.containers import (
@@ -65,7 +65,7 @@ def drill_template(
         preflight_options: Extra arguments to `container` for the preflight step.
         options: Extra arguments to `runbook`.
     """
-    commands = [preflight, measure, drill_report, drill_undo]
+    commands = [preflight, measure, drill_report, roll_back_run]
     parameters = forms.grouped(workflow_parameters(commands), forms.DRILL)
     with runbook(
         name,
@@ -88,7 +88,7 @@ def drill_template(
         late_report = container(drill_late_report, timeout="5m", s3=True, size=READING)
         for each in (report, late_report):
             with_artifact_folder(each)
-        undo = container(drill_undo, timeout="5m")
+        undo = container(roll_back_run, timeout="5m")
         approval = approval_of(question)
         with Steps(name="drill", inputs=[Parameter(name=each) for each in found] or None) as drill:
             call(measure, measure_container, values={each: f"{{{{inputs.parameters.{each}}}}}" for each in found})
@@ -97,19 +97,19 @@ def drill_template(
                 call(drill_report, report, artifacts={MEASUREMENT: measured})
                 # Release the cluster lock before the mutex, or else a queued repair would start and be refused.
                 # Keep the test rows, because the report step is verifying them at the same time.
-                release = call(drill_undo, undo, name="release-lock", values={"keep-ledger": "true"})
+                release = call(roll_back_run, undo, name="release-lock", values={"keep-ledger": "true"})
                 release.continue_on = ContinueOn(failed=True, error=True)
         with Steps(name="afterwards"):
             # Continue if the undo step fails, as it does in a stopped run that has inherited a `retryStrategy`.
             # Run the undo step before the report step, so that the measuring pod has time to save its results.
-            undo_step = call(drill_undo, undo)
+            undo_step = call(roll_back_run, undo)
             undo_step.continue_on = ContinueOn(failed=True, error=True)
             # Run the fallback report step after every failure. It does nothing if the run already has a report.
             # Detecting an existing report in the `when` condition would require reading `workflow.failures`.
             # Reading `workflow.failures` is risky, because an evaluation error would make Argo skip the undo step.
             call(drill_late_report, late_report, when=AFTER_FAILURE)
             # If the drill succeeded but the undo step failed, repeat the undo step. If it fails again, the run fails.
-            call(drill_undo, undo, name="drill-undo-again", when=_SUCCEEDED_WITHOUT_UNDO)
+            call(roll_back_run, undo, name="drill-undo-again", when=_SUCCEEDED_WITHOUT_UNDO)
         with Steps(name=name):
             proceeds = call_preflight(preflight, preflight_container, approval)
             arguments = [Parameter(name=each, value=output_of(preflight, each)) for each in found]

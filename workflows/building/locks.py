@@ -17,7 +17,7 @@ from steps.clients.s3.settings import CONFIG_MAP
 from steps.core.declare import MUTEXES
 from steps.core.parameters.spelling import TRUE
 from steps.core.runbook import BACKUP, REPAIR, Declaration
-from steps.orchestration.rollback.step import drill_undo
+from steps.orchestration.rollback.step import roll_back_run
 from workflows.building.approval import APPROVAL
 from workflows.building.containers import add_variables, has_target
 
@@ -94,7 +94,7 @@ def _mark_queued_steps(runbook: Declaration, reached: Sequence[Template]) -> Non
     mutexes = [name for name in (runbook.lock.run, runbook.lock.work) if name and name in (BACKUP.run, REPAIR.run)]
     for template in reached:
         # A rollback step never waits.
-        if mutexes and has_target(template) and template.name != drill_undo.name:
+        if mutexes and has_target(template) and template.name != roll_back_run.name:
             add_variables(template, {MUTEXES: ",".join(mutexes)})
 
 

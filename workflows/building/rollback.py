@@ -12,7 +12,7 @@ from steps.core.outputs import UNCHANGED
 from steps.core.parameters import as_text
 from steps.core.runbook import Declaration, declarations
 from steps.orchestration.rollback import custom
-from steps.orchestration.rollback.step import drill_undo
+from steps.orchestration.rollback.step import roll_back_run
 from workflows.building.containers import container, internal_value
 from workflows.building.locks import dry_run_expression
 from workflows.building.overrides import AFTER_FAILURE
@@ -30,7 +30,7 @@ def add_rollback(runbook: Declaration, spec: WorkflowSpec, container: Callable[.
     if runbook.rollback and not runbook.rollback.startswith("steps."):
         _add_custom_handler(runbook, spec, container)
     elif runbook.cluster_lock and not spec.on_exit:
-        undo = container(drill_undo, timeout=f"{runbook.rollback_seconds // 60}m")._build_template()
+        undo = container(roll_back_run, timeout=f"{runbook.rollback_seconds // 60}m")._build_template()
         # Drop the template of an earlier call. Hera automatically adds every template that is built in a `with` block.
         spec.templates = [each for each in spec.templates or [] if each.name != undo.name]
         _add_handler(spec, HANDLER, "roll-back", undo, keep_ledger=not runbook.work_tables)
@@ -78,7 +78,7 @@ def _add_custom_handler(runbook: Declaration, spec: WorkflowSpec, container: Cal
     function = EnvVar(name=custom.FUNCTION, value=runbook.rollback)
     for each in own:
         each.env = [*(each.env or []), function]
-    step = container(drill_undo, timeout=f"{runbook.rollback_seconds}s", image=own[0].image)
+    step = container(roll_back_run, timeout=f"{runbook.rollback_seconds}s", image=own[0].image)
     step.name = f"{NAME}-step"
     undo = step._build_template()
     assert undo.container

@@ -225,7 +225,7 @@ def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[
     name = order.scratch
     # Do not overwrite a cleanup journal entry that another runbook in this workflow has written.
     # An existing journal entry is enough, because the cleanup of its runbook also removes the scratch cluster.
-    if (entry := journal.find(kube, workflow)) is None or entry.lock.fault == NAME:
+    if (entry := journal.find(kube, workflow)) is None or entry.lock.operation == NAME:
         journal.add(kube, name, ClusterLock(workflow, NAME, now()))
     owner = owner_of(kube, workflow)
     source = kube.find_cluster(order.cluster)

@@ -111,7 +111,7 @@ def _notes(kube: Kube, cluster: Cluster, nodes: Sequence[Object]) -> list[Note]:
     notes: list[Note] = []
     name = cluster.name
     if (lock := cluster_lock.read(cluster)) is not None:
-        notes.append(_note(kube, f"cluster {name}", lock.workflow, lock.fault, lock.since, lock.expires))
+        notes.append(_note(kube, f"cluster {name}", lock.workflow, lock.operation, lock.since, lock.expires))
     try:
         entries = [entry for entry in journal.entries(kube) if entry.cluster == name]
     except StepError:
@@ -119,7 +119,9 @@ def _notes(kube: Kube, cluster: Cluster, nodes: Sequence[Object]) -> list[Note]:
     for recorded in (entry.lock for entry in entries):
         if lock is None or recorded.workflow != lock.workflow:
             notes.append(
-                _note(kube, "the drill journal", recorded.workflow, recorded.fault, recorded.since, recorded.expires)
+                _note(
+                    kube, "the drill journal", recorded.workflow, recorded.operation, recorded.since, recorded.expires
+                )
             )
     for node in nodes:
         if (cordoned := cordon.read(node)) is not None and cordoned.namespace in ("", kube.namespace):

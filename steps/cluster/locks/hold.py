@@ -98,7 +98,7 @@ def hold_lock(
 def interrupted_run(cluster: Cluster, workflow: str, runbook: str) -> ClusterLock | None:
     """Return the cluster lock if it is still held by an earlier attempt of this workflow and runbook, or else None."""
     lock = cluster_lock.read_annotation(cluster)
-    return lock if lock is not None and (lock.workflow, lock.fault) == (workflow, runbook) else None
+    return lock if lock is not None and (lock.workflow, lock.operation) == (workflow, runbook) else None
 
 
 def lock_refusals(cluster: Cluster, workflow: str) -> list[str]:

@@ -32,7 +32,7 @@ def wait_for_rollback(namespace: str, cluster: str, mutexes: Collection[str]) ->
         lock = _lock_of_active_run(kube, cluster)
         if lock is None:
             return
-        owner = lock_owner(lock.fault) or Declaration(name=lock.fault)
+        owner = lock_owner(lock.operation) or Declaration(name=lock.operation)
         if owner.lock.run not in mutexes:
             return
         log("rollback-awaited", cluster=cluster, run=lock.workflow, limit_seconds=owner.rollback_seconds)

@@ -15,6 +15,7 @@ SEEN_PRIMARY = "tiphys.dev/seen-primary"
 """Annotation with the primary seen by the last hourly health check. Locking the cluster removes the annotation."""
 WAITING_FOR, SUSPENDED = "waiting_for", "suspended"
 """Keys in a lock's state. See :mod:`steps.cluster.locks.waiting_rollback`."""
+_STORED_KEYS = {"operation": "fault", "previous_state": "before"}
 
 
 @dataclass(frozen=True)
@@ -23,7 +24,7 @@ class ClusterLock:
 
     Attributes:
         workflow: Name of the workflow that holds the lock.
-        fault: Name of the fault or runbook.
+        operation: Name of the runbook, or of a drill's fault. It is stored under the key `fault`.
         since: ISO 8601 time at which the lock was acquired.
         previous_state: State needed for a rollback. It is stored under the key `before`.
         expires: ISO 8601 time after which the lock is stale, for a run outside a workflow. Inside a workflow it is
@@ -31,7 +32,7 @@ class ClusterLock:
     """
 
     workflow: str
-    fault: str
+    operation: str
     since: str
     previous_state: dict[str, Any] = field(default_factory=dict)
     expires: str = ""
@@ -52,15 +53,15 @@ class ClusterLock:
 
     def stored(self) -> dict[str, Any]:
         """Return the lock in its stored format, which every release can read."""
-        values = asdict(self)
-        return {("before" if name == "previous_state" else name): value for name, value in values.items()}
+        return {_STORED_KEYS.get(name, name): value for name, value in asdict(self).items()}
 
 
 def from_values(values: Any) -> ClusterLock:
     """Rebuild a lock from the result of :meth:`ClusterLock.stored`. Raise TypeError if a value has the wrong type."""
     if not isinstance(values, dict):
         raise TypeError(f"a lock must be a JSON object, not {values!r}")
-    texts = {name: values.get(name, "") for name in ("workflow", "fault", "since", "expires")}
+    text_fields = ("workflow", "operation", "since", "expires")
+    texts = {name: values.get(_STORED_KEYS.get(name, name), "") for name in text_fields}
     previous_state = values.get("before", {})
     if not isinstance(previous_state, dict) or not all(isinstance(text, str) for text in texts.values()):
         raise TypeError(f"a lock must have string fields, and `before` must be an object; got {values!r}")

@@ -14,7 +14,7 @@ from steps.drills.faults.registry import FAULTS
 def revert_fault(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     # Pass empty credentials, because reverting a drill's fault needs no SQL and the root Secret may be gone.
     context = FaultContext(kube, cluster, Credentials("", ""), lock.workflow)
-    for change in FAULTS[lock.fault].undo(context, lock.previous_state) if lock.fault in FAULTS else ():
+    for change in FAULTS[lock.operation].undo(context, lock.previous_state) if lock.operation in FAULTS else ():
         log("change-undone", what=change)
 
 

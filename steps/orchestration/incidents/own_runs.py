@@ -36,7 +36,7 @@ def lock_holder(cluster: Cluster, runs: Sequence[Object], at: datetime) -> str:
     A run that only moves the primary is ignored, because it does not stop any server.
     """
     lock = cluster_lock.read_annotation(cluster)
-    if lock is None or _STEPS.get(lock.fault) is Disruption.SWITCH:
+    if lock is None or _STEPS.get(lock.operation) is Disruption.SWITCH:
         return ""
     since = parse_event_time(lock.since)
     phases = {name_of(run): phase_of(run) for run in runs}

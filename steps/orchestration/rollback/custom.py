@@ -62,8 +62,8 @@ def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     function = os.environ.get(FUNCTION)
     if not function:
         raise Refused(
-            f"Run {lock.workflow} ({lock.fault}) ended without its rollback, so cluster {cluster} stays locked. Only "
-            f"that runbook's image has the code. Run this there: {FUNCTION}={lock.previous_state[MARK]} step "
+            f"Run {lock.workflow} ({lock.operation}) ended without its rollback, so cluster {cluster} stays locked. "
+            f"Only that runbook's image has the code. Run this there: {FUNCTION}={lock.previous_state[MARK]} step "
             f"drill-undo --namespace {kube.namespace} --cluster {cluster} --workflow {lock.workflow}. If you have "
             f"reverted the changes yourself, run the same command with {FUNCTION}=none."
         )

@@ -39,7 +39,7 @@ PRIMARY_TIMEOUT = 60.0
 @target_options
 @workflow_option
 @options.keep_ledger
-def drill_undo(namespace: str, cluster: str, workflow: str, keep_ledger: bool) -> None:
+def roll_back_run(namespace: str, cluster: str, workflow: str, keep_ledger: bool) -> None:
     """Roll back this workflow's changes and release its cluster lock. Another workflow's lock is left in place."""
     kube = client.connect(namespace)
     resource = kube.find_cluster(cluster)
@@ -88,7 +88,7 @@ def roll_back_entry(kube: Kube, entry: Entry) -> None:
 
 def _revert_changes(kube: Kube, name: str, lock: ClusterLock) -> None:
     """Roll back a run's changes to Kubernetes resources. The InnoDBCluster may already have been deleted."""
-    runbook = lock_owner(lock.fault)
+    runbook = lock_owner(lock.operation)
     if custom.MARK in lock.previous_state:
         custom.roll_back(kube, name, lock)
     elif runbook is None:

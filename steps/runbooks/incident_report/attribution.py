@@ -74,7 +74,7 @@ def responsible(evidence: Evidence, sign: Sign) -> tuple[str, str] | None:
             if is_during and sign.kind in EFFECTS.get(action, ()):
                 return name_of(run), f"Run {name_of(run)} ({action}) was in its step {step['name']} at that time."
     lock = read_annotation(evidence.resource) if evidence.resource else None
-    if lock is None or sign.kind not in EFFECTS.get(lock.fault, ()):
+    if lock is None or sign.kind not in EFFECTS.get(lock.operation, ()):
         return None
     since, expires = parse_time(lock.since), parse_time(lock.expires)
     if expires:
@@ -84,5 +84,8 @@ def responsible(evidence: Evidence, sign: Sign) -> tuple[str, str] | None:
             name_of(run) == lock.workflow and run["phase"] not in OVER for run in evidence.runs
         )
     if is_held and since and since <= sign.at:
-        return lock.workflow, f"Run {lock.workflow} ({lock.fault}) has held the cluster's lock since {since:%H:%M:%S}."
+        return (
+            lock.workflow,
+            f"Run {lock.workflow} ({lock.operation}) has held the cluster's lock since {since:%H:%M:%S}.",
+        )
     return None

@@ -131,7 +131,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
                 and name not in slow
                 and cluster_lock.read_annotation(kube.find_cluster(name) or cluster) == lock
             ):
-                log("leftover-found", cluster=name, workflow=lock.workflow, fault=lock.fault)
+                log("leftover-found", cluster=name, workflow=lock.workflow, fault=lock.operation)
                 rollback.roll_back(kube, cluster, lock)
                 count += 1
             if not scratch_cluster.is_scratch(cluster):  # Skip scratch clusters, because drills never run on them.
@@ -139,13 +139,13 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
     # The lock journal also lists scratch clusters that were deleted, which may have left volumes behind.
     scratch = dict(scratch_cluster.orphans(clusters, phases, OVER))
     for entry in entries:
-        if entry.lock.fault == scratch_cluster.NAME:
+        if entry.lock.operation == scratch_cluster.NAME:
             if entry.lock.workflow in stale:
                 scratch[entry.cluster] = entry.lock.workflow
             continue
         # Roll back any stale entry that is still in the lock journal, for example because its cluster was deleted.
         if entry.lock.workflow in stale and entry.lock.workflow not in {item.workflow for item in slow.values()}:
-            with errors.collect(cluster=entry.cluster, workflow=entry.lock.workflow, fault=entry.lock.fault):
+            with errors.collect(cluster=entry.cluster, workflow=entry.lock.workflow, fault=entry.lock.operation):
                 if journal.find(kube, entry.lock.workflow) is not None:
                     log("leftover-found", cluster=entry.cluster, workflow=entry.lock.workflow, what="journal entry")
                     rollback.roll_back_entry(kube, entry)
@@ -165,13 +165,13 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
             count += scratch_cluster.remove(kube, name, workflow, seconds=SCRATCH_TIMEOUT)
             # Remove the workflow's entry from the lock journal only if the entry is for the scratch cluster.
             # A journal entry that another runbook wrote is still needed to roll that runbook back.
-            if (left := journal.find(kube, workflow)) and left.lock.fault == scratch_cluster.NAME:
+            if (left := journal.find(kube, workflow)) and left.lock.operation == scratch_cluster.NAME:
                 journal.remove(kube, workflow)
     for name, lock in slow.items():
-        with errors.collect(cluster=name, workflow=lock.workflow, fault=lock.fault):
+        with errors.collect(cluster=name, workflow=lock.workflow, fault=lock.operation):
             current_cluster = kube.find_cluster(name)
             if current_cluster is not None and cluster_lock.read_annotation(current_cluster) == lock:
-                log("leftover-found", cluster=name, workflow=lock.workflow, fault=lock.fault)
+                log("leftover-found", cluster=name, workflow=lock.workflow, fault=lock.operation)
                 rollback.roll_back(kube, current_cluster, lock)
                 count += 1
     remaining_letters = 0
@@ -195,7 +195,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
 
 
 def _is_slow(lock: ClusterLock) -> bool:
-    runbook = lock_owner(lock.fault)
+    runbook = lock_owner(lock.operation)
     return runbook is not None and runbook.rollback_seconds > Declaration.rollback_seconds
 
 

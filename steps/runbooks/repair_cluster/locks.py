@@ -34,7 +34,7 @@ def lock_refusals(kube: Kube, cluster: str, workflow: str, *, is_running: bool) 
     A run that is still active keeps its lock if the group is running, or if it is another repair.
     """
     lock = cluster_lock.read_annotation(kube.cluster(cluster))
-    if lock is None or lock.workflow == workflow or not (is_running or lock.fault == RUNBOOK.name):
+    if lock is None or lock.workflow == workflow or not (is_running or lock.operation == RUNBOOK.name):
         return []
     phases = {name_of(run): phase_of(run) for run in kube.all("workflows")}
     return (
@@ -54,6 +54,6 @@ def drop_superseded(held: HeldLock) -> None:
     Multi-primary mode has its own annotation, and this run does the cleanup of an earlier repair.
     """
     suspended = held.lock.suspended
-    if suspended and suspended.fault in (RUNBOOK.name, multi_primary.NAME):
+    if suspended and suspended.operation in (RUNBOOK.name, multi_primary.NAME):
         inner = suspended.suspended
         held.save({SUSPENDED: inner.stored() if inner else None})

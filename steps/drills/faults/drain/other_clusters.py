@@ -85,7 +85,7 @@ def clusters_that_block(
             label = f"{PROTECTED}=on" if is_protected(labels) else f"{ENVIRONMENT_LABEL}=production"
             reason = f"that cluster is labelled {label}, and its owners have not approved this drill"
         elif (lock := read(blocking)) is not None:
-            reason = f"that cluster is locked by run {lock.workflow!r} ({lock.fault or 'unknown'})"
+            reason = f"that cluster is locked by run {lock.workflow!r} ({lock.operation or 'unknown'})"
         else:
             continue
         pod_names = ", ".join(sorted(names))

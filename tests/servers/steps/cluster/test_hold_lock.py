@@ -40,7 +40,7 @@ def stored(kube: Kube) -> ClusterLock | None:
 def test_lock_is_held_inside_the_block_and_released_after_it(kube: Kube) -> None:
     with hold_lock(kube, "demo", "run-1", "custom", state={"size": 3}) as held:
         assert stored(kube) == held.lock
-        assert (held.lock.fault, held.lock.previous_state, held.resumed) == ("custom", {"size": 3}, False)
+        assert (held.lock.operation, held.lock.previous_state, held.resumed) == ("custom", {"size": 3}, False)
     assert stored(kube) is None
 
 

@@ -19,7 +19,7 @@ from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.verification import verify
 from steps.drills.workload.write_clients import ClientHistory, ClientRecord
 from steps.orchestration.inspection.examine import examine
-from steps.orchestration.rollback.step import drill_undo
+from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.backup.step import backup
 from steps.runbooks.reap.step import reap
 from tests.help.backups.binlogs import sql
@@ -76,7 +76,7 @@ def rows(group, run, table="tiphys.ledger"):
 
 
 def undo(run):
-    drill_undo.function(namespace="tiphys", cluster="demo", workflow=run, keep_ledger=False)
+    roll_back_run.function(namespace="tiphys", cluster="demo", workflow=run, keep_ledger=False)
 
 
 def compared(kube):

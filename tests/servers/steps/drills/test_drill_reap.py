@@ -93,7 +93,7 @@ def test_drill_of_a_deleted_cluster_is_undone_from_the_journal(kube: Kube) -> No
     assert [entry.lock.workflow for entry in journal.entries(kube)] == ["drill-1"]
     assert [cordon.is_cordoned(node) for node in kube.all("nodes")] == [True, False]
     for _ in range(2):
-        undo.drill_undo.function(namespace="tiphys", cluster="drill-1", workflow="drill-1", keep_ledger=False)
+        undo.roll_back_run.function(namespace="tiphys", cluster="drill-1", workflow="drill-1", keep_ledger=False)
         assert journal.entries(kube) == [] and not any(cordon.is_cordoned(node) for node in kube.all("nodes"))
 
 

@@ -62,10 +62,10 @@ def test_api_server_outage_during_reap_is_temporary(
     own_api.start()
     assert sorted(set(noted(kube))) == ["drill-of-a", "drill-of-b"]
     with pytest.raises(Temporary):
-        undo.drill_undo.function(namespace="tiphys", cluster="a", workflow="drill-of-a", keep_ledger=False)
+        undo.roll_back_run.function(namespace="tiphys", cluster="a", workflow="drill-of-a", keep_ledger=False)
     own_api.start()
     monkeypatch.setitem(FAULTS, FAULT, CallbackFault(lambda cluster: None))
-    undo.drill_undo.function(namespace="tiphys", cluster="a", workflow="drill-of-a", keep_ledger=False)
+    undo.roll_back_run.function(namespace="tiphys", cluster="a", workflow="drill-of-a", keep_ledger=False)
     assert set(noted(kube)) == {"drill-of-b"}
     assert run() == 1 and noted(kube) == []
 

@@ -16,7 +16,7 @@ from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.operator import cloned_servers
 from steps.core.errors import Refused, StepError, TimedOut, VerdictFail
 from steps.orchestration.inspection.examine import examine
-from steps.orchestration.rollback.step import drill_undo
+from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.reap.step import reap
 from steps.runbooks.rebuild_member import survey, volume
 from steps.runbooks.rebuild_member.step import rebuild_member, rebuild_preflight
@@ -157,7 +157,7 @@ def test_only_the_members_claim_and_pod_are_deleted_within_the_role(kube, monkey
     with pytest.raises(TimedOut, match=message) as error:
         rebuild(preflight())
     assert "resumes" not in str(error.value), "a new run starts over"
-    drill_undo.function(**TARGET, keep_ledger=True)
+    roll_back_run.function(**TARGET, keep_ledger=True)
     assert [each for each in requests if not may("tiphys-rebuilds", *each[:2])] == []
     assert [body["preconditions"]["uid"] for method, _, body in requests if method == "DELETE"] == uids
     assert deleted(kube) == [CLAIM, POD] and not is_locked(kube)
@@ -216,7 +216,7 @@ def test_new_claim_with_the_old_data_fails(kube, monkeypatch):
 def test_cleanup_between_the_deletions_keeps_the_pod_and_a_new_run_finishes(kube, monkeypatch, capsys, cleanup):
     monkeypatch.setenv("TIPHYS_WORKFLOW", "rebuild-1")
     killed(monkeypatch, preflight(), "pods")
-    reap.function(namespace="tiphys") if cleanup == "reap" else drill_undo.function(**TARGET, keep_ledger=True)
+    reap.function(namespace="tiphys") if cleanup == "reap" else roll_back_run.function(**TARGET, keep_ledger=True)
     assert deleted(kube) == [CLAIM] and not is_locked(kube) and "rebuild-unfinished" in capsys.readouterr().err
     if cleanup == "reap":
         (finding,) = (f for f in examine(kube, "demo", "no bucket", timeout=20).findings if f.check == "deleted claim")
@@ -378,7 +378,7 @@ def test_unfinished_rebuild_gives_the_lock_back_to_the_rollback(kube, monkeypatc
     else:
         killed(monkeypatch, preflight(), CLAIMS)
         assert cluster_lock.read(kube.cluster("demo")).workflow == "rebuild-1"
-        drill_undo.function(**TARGET, keep_ledger=True)
+        roll_back_run.function(**TARGET, keep_ledger=True)
     assert cluster_lock.read(kube.cluster("demo")) == lock
 
 

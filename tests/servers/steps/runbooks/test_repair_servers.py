@@ -21,7 +21,7 @@ from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.cluster.topology import read_topology
 from steps.core.errors import BadParameters, Refused, TimedOut
-from steps.orchestration.rollback.step import drill_undo
+from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.repair_cluster.archive import read_archived
 from steps.runbooks.repair_cluster.step import repair_cluster, repair_preflight
 from tests.help.backups.binlogs import Archived, sql
@@ -113,7 +113,7 @@ def test_exit_handler_resets_the_bootstrap_flag_of_a_killed_step(kube, running):
     state = {"actions": ["bootstrap"], "source": "demo-0"}
     acquire_lock(kube, "demo", ClusterLock("run-1", "repair-cluster", cluster_lock.now(), state))
     sql(running[0], f"SET PERSIST {BOOTSTRAP} = ON")
-    drill_undo.function("tiphys", "demo", "run-1", True)
+    roll_back_run.function("tiphys", "demo", "run-1", True)
     persisted = f"SELECT COUNT(*) FROM performance_schema.persisted_variables WHERE variable_name = '{BOOTSTRAP}'"
     assert sql(running[0], f"SELECT @@{BOOTSTRAP}, ({persisted})") == [(0, 0)]
 

@@ -20,7 +20,7 @@ from steps.cluster.topology import read_topology
 from steps.core.errors import Refused, Temporary, TimedOut
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import Switchover
-from steps.orchestration.rollback.step import drill_undo
+from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.reap.step import reap
 from steps.runbooks.scale_cluster import step as scale_step
 from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
@@ -88,9 +88,9 @@ def test_failure_without_a_retry_releases_the_lock(
 def test_exit_handler_releases_a_leftover_lock(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     spec = build().to_dict()["spec"]
     handler = next(template for template in spec["templates"] if template["name"] == spec["onExit"])
-    assert handler["steps"][0][0]["template"] == drill_undo.name
+    assert handler["steps"][0][0]["template"] == roll_back_run.name
     fail_scaling(monkeypatch, Temporary, workflow="scale-1")
-    drill_undo.function("tiphys", "demo", "scale-1", keep_ledger=True)
+    roll_back_run.function("tiphys", "demo", "scale-1", keep_ledger=True)
     assert (holder(kube), journal.entries(kube)) == (None, [])
 
 

@@ -331,7 +331,7 @@ def test_killed_run_is_resumed(pods: Pods, monkeypatch: pytest.MonkeyPatch) -> N
 def test_killed_run_is_undone_by_the_exit_handler(pods: Pods, monkeypatch: pytest.MonkeyPatch) -> None:
     before = full_state(pods)
     interrupt_run(pods, monkeypatch)
-    undo.drill_undo.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
+    undo.roll_back_run.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
     assert full_state(pods) == before
 
 
@@ -345,12 +345,12 @@ def test_rollback_restores_the_others_and_finishes_when_a_member_returns(
     for stall_seconds in (0.0, 3600.0):  # The second attempt does not wait again.
         monkeypatch.setattr(down_members, "STALL_SECONDS", stall_seconds)
         with pytest.raises(StepError, match="rebuild-member -p cluster=demo -p member=demo-2 -p accept=unreachable"):
-            undo.drill_undo.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
+            undo.roll_back_run.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
     assert values_on_members(pods, "max_connections") == [151, 151, 300] and read(pods.kube, "demo") == FILES
     lock = cluster_lock.read(pods.kube.cluster("demo"))
     assert lock is not None and lock.waiting_for == ["demo-2"] and after_rebuild(lock, "demo-2") is None
     pods.report_running("demo-2")
-    undo.drill_undo.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
+    undo.roll_back_run.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
     assert full_state(pods) == before
 
 

@@ -150,7 +150,7 @@ def test_other_runbooks_are_refused_in_multi_primary_mode(kube: Kube) -> None:
     found = cluster_lock.read(kube.cluster("demo"))
     assert (
         found is not None
-        and found.fault == multi_primary.NAME
+        and found.operation == multi_primary.NAME
         and cluster_lock.read_annotation(kube.cluster("demo")) is None
     )
 

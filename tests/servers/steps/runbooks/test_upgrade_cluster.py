@@ -11,7 +11,7 @@ from steps.cluster.operator.images import pause_updates, tags, updates_paused
 from steps.cluster.restarts import down_members
 from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
 from steps.core.errors import Refused, StepError
-from steps.orchestration.rollback.step import drill_undo
+from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.upgrade_cluster.rollback import NAME, ROLLBACK_FAILED, set_version, try_rollback
 from steps.runbooks.upgrade_cluster.step import CheckUpgradeOutputs, check_upgrade
 from tests.help.cluster.group_kubelet import primary
@@ -84,7 +84,7 @@ def test_interrupted_upgrade_is_rolled_back_by_the_exit_handler(platform: Platfo
     eventually(lambda: platform.version() == "9.7.6")
     kube.evict(chosen)
     eventually(lambda: tags(kube.servers("demo"), SERVER_CONTAINER).get(chosen) == "9.7.6", interval=0.2)
-    drill_undo.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
+    roll_back_run.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
     assert_settled(kube, "9.7.4")
 
 
@@ -112,7 +112,7 @@ def test_rollback_does_not_wait_for_a_dead_member(
     assert f"rebuild-member -p cluster=demo -p member={dead}" in outcome and platform.version() == "9.7.4"
     assert outcome.startswith(ROLLBACK_FAILED) == paused == another_was_upgraded
     assert stored is not None and stored.waiting_for == ([dead] if another_was_upgraded else [])
-    drill_undo.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
+    roll_back_run.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
     assert_settled(kube, "9.7.4")
 
 

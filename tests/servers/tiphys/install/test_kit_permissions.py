@@ -116,7 +116,7 @@ def test_command_in_the_cordon_error_lets_reap_succeed_again(own_api, admin):
 def test_exit_handler_without_node_permissions_fails_and_releases_the_lock(own_api, admin):
     start_drain(admin, "drain-1")
     with acting_as(own_api, "tiphys-drains", KIT_ROLES), pytest.raises(CordonNotRemoved):
-        undo.drill_undo.function(namespace="tiphys", cluster="demo", workflow="drain-1", keep_ledger=True)
+        undo.roll_back_run.function(namespace="tiphys", cluster="demo", workflow="drain-1", keep_ledger=True)
     assert not is_locked(admin, "demo")
 
 

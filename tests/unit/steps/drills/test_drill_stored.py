@@ -62,7 +62,7 @@ def paths(value: Any, at: str = "") -> set[str]:
 def test_stored_lock_round_trips() -> None:
     kube = OneCluster(LOCKS["annotation"], LOCKS["journal"])
     lock = cluster_lock.read(kube.cluster("demo"))
-    assert lock is not None and (lock.workflow, lock.fault, lock.expires[:4]) == ("drill-1", "freeze", "2026")
+    assert lock is not None and (lock.workflow, lock.operation, lock.expires[:4]) == ("drill-1", "freeze", "2026")
     assert lock.previous_state["process"] == {"pid": 41, "started": 90210}
     assert journal.entries(cast(Kube, kube)) == [journal.Entry("demo", lock)]
     free = OneCluster({}, {})

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import steps
-from steps.orchestration.rollback.step import drill_undo
+from steps.orchestration.rollback.step import roll_back_run
 
 ROOT = Path(steps.__file__).parent
 HINT = re.compile(r"step drill-undo\b.{0,250}", re.DOTALL)
@@ -21,7 +21,7 @@ def hints() -> list[str]:
 
 @pytest.mark.parametrize("hint", hints())
 def test_suggested_command_has_all_required_options(hint: str) -> None:
-    assert drill_undo.params, "the step has options"
-    for option in drill_undo.params:
+    assert roll_back_run.params, "the step has options"
+    for option in roll_back_run.params:
         if option.required:
             assert option.opts[0] in hint
