@@ -168,7 +168,7 @@ class Change(ABC, Generic[Options, Outputs]):
 
     def run(self) -> Outputs:
         """Plan the change, and make it unless the run is dry, refused or waits for approval."""
-        with reporting_unchanged(unless=self._may_have_changed):
+        with reporting_unchanged(unless=self.may_have_changed):
             plan = self._checked_plan()
             if plan.refusals:
                 raise self.refusal(plan, self.outputs(self.describe_refusal(plan)) if self.dry_run else None)
@@ -236,7 +236,7 @@ class Change(ABC, Generic[Options, Outputs]):
         if self.interrupted:
             log("run-resumed", cluster=self.cluster, since=self.interrupted.since)
         else:
-            plan.refusals += self._shared_refusals()
+            plan.refusals += self.shared_refusals()
         for warning in plan.warnings:
             log("warning-given", message=warning)
         return plan
@@ -246,10 +246,10 @@ class Change(ABC, Generic[Options, Outputs]):
         terms = approved_plan.request(_scope(plan), plan.may_grow)
         return "\n".join([self.describe(plan, AWAITS_APPROVAL), *wrapped(terms, indent=0)])
 
-    def _shared_refusals(self) -> list[str]:
+    def shared_refusals(self) -> list[str]:
         return self.lock_refusals()
 
-    def _may_have_changed(self) -> bool:
+    def may_have_changed(self) -> bool:
         """Return whether an earlier attempt may have left something for the exit handler."""
         if self.dry_run or not self.declaration.cluster_lock:
             return False
@@ -264,7 +264,7 @@ class Change(ABC, Generic[Options, Outputs]):
     def _change(self, plan: Plan) -> None:
         with self._locked(plan), ExitStack() as stack:
             if self.interrupted and (failure := self.interrupted.previous_state.get(FAILURE)):
-                raise StepError(self._after_failure(str(failure)))
+                raise StepError(self.after_failure(str(failure)))
             try:
                 stack.enter_context(self.observe())
                 self.apply()
@@ -272,7 +272,7 @@ class Change(ABC, Generic[Options, Outputs]):
             except Temporary:
                 raise  # Either a retry resumes the change, or the exit handler rolls it back.
             except StepError as error:
-                error.args = (self._after_failure(str(error)),)
+                error.args = (self.after_failure(str(error)),)
                 raise
             self.verified = True
             self.conclude()
@@ -296,7 +296,7 @@ class Change(ABC, Generic[Options, Outputs]):
                 "The exit handler or the CronWorkflow reap will release the lock within minutes."
             ) from error
 
-    def _after_failure(self, failure: str) -> str:
+    def after_failure(self, failure: str) -> str:
         """Roll the change back if the runbook can, and return the failure together with the result."""
         if not self.declaration.rollback:
             return failure

@@ -53,10 +53,10 @@ class MeasuredChange(Change[Options, Outputs], MeasuredRun):
         url, verify_tls = values["app_url"], values["app_verify_tls"]
         return endpoint_to_watch(self.kube, self.cluster, url, verify_tls, measure=values["measure"])
 
-    def _shared_refusals(self) -> list[str]:
+    def shared_refusals(self) -> list[str]:
         self.app_endpoint  # noqa: B018 (an invalid URL must also fail a dry run)
         has_no_router = self.measures and not self.snapshot.ready_routers
-        return [*super()._shared_refusals(), *([NO_ROUTER] if has_no_router else [])]
+        return [*super().shared_refusals(), *([NO_ROUTER] if has_no_router else [])]
 
     @contextmanager
     def observe(self) -> Iterator[None]:

@@ -197,7 +197,7 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs]):
         items += [f"accepted: {finding}" for finding in self.obstacles]
         return "\n".join([f"This would switch {self.cluster} to {self.target.value} mode:", *numbered(items)])
 
-    def _may_have_changed(self) -> bool:
+    def may_have_changed(self) -> bool:
         """Return whether an earlier attempt may have written the multi-primary annotation."""
         try:
             resource = self.kube.find_cluster(self.cluster)
@@ -206,7 +206,7 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs]):
         record = multi_primary.read(resource) if resource else None
         return record is not None and record.workflow == self.workflow
 
-    def _after_failure(self, failure: str) -> str:
+    def after_failure(self, failure: str) -> str:
         """Roll back an incomplete switch to multi-primary mode, and return the failure together with the result."""
         if self.record is None or self.mode is Mode.MULTI:
             return failure

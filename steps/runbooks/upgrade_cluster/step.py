@@ -180,7 +180,7 @@ class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs
             seconds=2 * 3600,
         )
 
-    def _shared_refusals(self) -> list[str]:
+    def shared_refusals(self) -> list[str]:
         return []  # `preflight` checks the lock and the Routers, because check-upgrade must report them too.
 
     def apply(self) -> None:
