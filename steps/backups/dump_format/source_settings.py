@@ -98,6 +98,11 @@ class SourceSettings:
     persisted: Mapping[str, str | None] = field(default_factory=dict)
     data_directory: str = ""
 
+    @property
+    def folds_case(self) -> bool:
+        """Whether the server stores schema and table names in lowercase."""
+        return self.variables.get("lower_case_table_names", "0") != "0"
+
     def to_json(self) -> dict[str, Any]:
         return asdict(self)
 

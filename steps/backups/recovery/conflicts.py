@@ -48,8 +48,7 @@ def foresee(
     plan: RecoveryPlan, dump: RestorePlan, administrator: str, invisible_key: bool, accept_missing: bool
 ) -> Script:
     """Log a recovery plan's conflicts before its backup is loaded. Raise Refused unless they are accepted."""
-    fold_case = dump.settings.variables.get("lower_case_table_names", "0") != "0"
-    copy = Copy(administrator=administrator, invisible_key=invisible_key, fold_case=fold_case)
+    copy = Copy(administrator=administrator, invisible_key=invisible_key, fold_case=dump.settings.folds_case)
     return _analyze(plan, copy, dump, accept_missing)
 
 

@@ -6,6 +6,7 @@ import time
 from contextlib import closing
 
 from steps.backups.catalog.leases import read_lease
+from steps.backups.catalog.listing import Backup
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.dump_format.source import Source
 from steps.backups.loading.cloning import grow
@@ -16,8 +17,8 @@ from steps.backups.loading.stranded_servers import wait_for_servers
 from steps.backups.physical.seeding.choice import open_backup
 from steps.backups.physical.seeding.requirements import added_settings, required_settings, version_problems
 from steps.backups.physical.seeding.seed import NotStarted, seed
-from steps.backups.scratch.cluster import new_scratch, start_scratch, stop_events
-from steps.backups.scratch.records import VerificationRequest
+from steps.backups.scratch.cluster import new_scratch, scratch_name, start_scratch, stop_events
+from steps.backups.scratch.records import VerificationRequest, now
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import SERVER_PORT, session
 from steps.clients.mysql.option_file import settings_of
@@ -28,6 +29,22 @@ from steps.cluster.restores.recovery import read_recovery
 from steps.cluster.spec.innodbcluster import version_for
 from steps.core.errors import StepError, TimedOut
 from steps.core.registry import find_step
+
+
+def scratch_request(kube: Kube, cluster: str, workflow: str, backup: Backup, source: Source) -> VerificationRequest:
+    """Return the request for a scratch server on which a runbook recovers part of a live cluster."""
+    return VerificationRequest(
+        workflow,
+        kube.namespace,
+        cluster,
+        backup.name,
+        source.place,
+        "full",
+        now(),
+        server_version=backup.server_version,
+        method=backup.method,
+        scratch=scratch_name(cluster, workflow),
+    )
 
 
 def clone_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> None:

@@ -6,10 +6,9 @@ import os
 import re
 import secrets
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import replace
 
 from steps.backups.binlogs.archive.documents import iso
-from steps.backups.binlogs.impact.analysis import Copy, analyze
+from steps.backups.binlogs.impact.analysis import Copy, analyze, analyze_with_needed
 from steps.backups.binlogs.impact.checks import MAX_SHOWN, log_conflicts
 from steps.backups.binlogs.impact.partial import narrowed
 from steps.backups.binlogs.impact.script import Script
@@ -32,7 +31,7 @@ _ACTIONS = {"CASCADE": "CASCADE", "SET": "SET NULL"}
 
 
 def folds_case(dump: RestorePlan) -> bool:
-    return dump.settings.variables.get("lower_case_table_names", "0") != "0"
+    return dump.settings.folds_case
 
 
 def plan_tables(
@@ -73,9 +72,8 @@ def analyze_tables(
     if columns := columns_with_label(everything, tables, r"[\U00010000-\U0010ffff]"):
         reason = f"a dump cannot copy the emoji or other characters beyond U+FFFF in the ENUM or SET {columns}"
         raise Refused.because([f"{reason}. {EMOJI_ADVICE}"])
-    only = frozenset(tables)
-    while (script := analyze(replace(plan, only=only), keyring, copy, dump)).lacking:
-        only |= script.lacking
+    partial, script = analyze_with_needed(plan, keyring, copy, dump, tables)
+    only = partial.only
     _refuse_conflicts(script)
     if keyless := [table.name for table in narrowed(dump, only).tables if table.data_bytes and not table.shape.has_key]:
         reason = f"Group Replication rejects the rows of tables without a primary key: {join_names(keyless)}"

@@ -31,9 +31,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.loading.unlogged import never_alone
 from steps.backups.physical.seeding.baseline import continuing, read_baseline
 from steps.backups.recovery.target import RecoveryOptions, find_plan, parse_target
-from steps.backups.scratch.cluster import scratch_name
-from steps.backups.scratch.load import provide_server
-from steps.backups.scratch.records import VerificationRequest, now
+from steps.backups.scratch.load import provide_server, scratch_request
 from steps.backups.scratch.recovery import ScratchRecovery
 from steps.backups.swap.catalog import Attached, read_catalog
 from steps.clients.mysql.name_pattern import PATTERNS, split_patterns
@@ -297,19 +295,8 @@ def _recover_on_scratch(
     _record(kube, cluster, workflow)
     plan = request.applied_to(_find_plan(kube, bucket, cluster, request.backup, target))
     source = S3Source(bucket, backup_prefix(request.backup))
-    name = scratch_name(cluster, workflow)
-    verification = VerificationRequest(
-        workflow,
-        kube.namespace,
-        cluster,
-        request.backup,
-        source.place,
-        "full",
-        now(),
-        server_version=plan.backup.server_version,
-        method=plan.backup.method,
-        scratch=name,
-    )
+    verification = scratch_request(kube, cluster, workflow, plan.backup, source)
+    name = verification.scratch
     if plan.backup.physical:
         provide_server(kube, verification, workflow)
         with find_primary(kube, name).session() as connection:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from steps.backups.binlogs.archive.documents import DamagedArchive
-from steps.backups.binlogs.archive.prefetch import open_pieces
 from steps.backups.binlogs.impact.baseline import Missing, load_baseline
 from steps.backups.binlogs.impact.catalog import Catalog, Hints, Step
 from steps.backups.binlogs.impact.partial import Dependencies, narrowed
@@ -70,6 +69,27 @@ def analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: Resto
     return _analyze(plan, keyring, copy, dump, plan.gtids)
 
 
+def analyze_with_needed(
+    plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: RestorePlan, tables: Collection[Name]
+) -> tuple[RecoveryPlan, Script]:
+    """Limit a plan to `tables` and the other tables that their replay needs, and return it with its script."""
+    plan = replace(plan, only=frozenset(tables))
+    while lacking := _lacking(script := analyze(plan, keyring, copy, dump)) - plan.only:
+        plan = replace(plan, only=plan.only | lacking)
+    return plan, script
+
+
+def _lacking(script: Script) -> set[Name]:
+    """Return the tables to add. As a last resort against conflicts, these are the parents of all loaded tables.
+
+    Without its parents, a table is updated with foreign key checks off, and InnoDB then does not cascade.
+    """
+    if script.lacking or not script.conflicts:
+        return script.lacking
+    definitions = filter(None, script.definitions.values())
+    return {key.parent for definition in definitions for key in definition.foreign.values()}
+
+
 def _analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: RestorePlan, needed: GtidSet) -> Script:
     hints = Hints()
     while True:
@@ -102,7 +122,7 @@ class _Pass:
         wanted, unseen = plan.gtids | plan.skipped, plan.skipped
         with (
             progress("binlog analysis", len(wanted), "transactions") as bar,
-            closing(open_pieces(plan.archive, plan.numbers, needed, keyring)) as pieces,
+            closing(plan.open(needed, keyring)) as pieces,
         ):
             for piece, reader in pieces:
                 for index, transaction in enumerate(reader.transactions()):

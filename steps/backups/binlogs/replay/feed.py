@@ -13,7 +13,6 @@ from itertools import chain, islice
 from zlib import crc32
 
 from steps.backups.binlogs.archive.documents import Piece
-from steps.backups.binlogs.archive.prefetch import open_pieces
 from steps.backups.binlogs.impact.editor import edit_transaction
 from steps.backups.binlogs.impact.script import Position, Script
 from steps.backups.binlogs.replay.plan import RecoveryPlan
@@ -65,7 +64,7 @@ class ArchiveFeed:
         """Yield the events to send over one replica connection, skipping the transactions in `known`."""
         wanted, output = self._plan.gtids - known, _OutputLog()
         sent: deque[tuple[GtidSet, int]] = deque()
-        with closing(open_pieces(self._plan.archive, self._plan.numbers, wanted, self._keyring)) as pieces:
+        with closing(self._plan.open(wanted, self._keyring)) as pieces:
             for piece, reader in pieces:
                 if self.ended.is_set():
                     break

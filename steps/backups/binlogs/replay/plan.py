@@ -19,11 +19,13 @@ from steps.backups.binlogs.archive.history_choice import (
 from steps.backups.binlogs.archive.incomplete import small_file
 from steps.backups.binlogs.archive.layout import Archive, Extent, archives_of
 from steps.backups.binlogs.archive.piece_file import cipher_of, open_piece
-from steps.backups.binlogs.archive.prefetch import fetch_pieces
+from steps.backups.binlogs.archive.prefetch import fetch_pieces, open_pieces
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of, is_confirmed, span_of
+from steps.backups.binlogs.replay.member_pieces import MemberPieces
 from steps.backups.catalog.listing import FAIL, Backup
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.encryption import Keyring
+from steps.clients.mysql.binlog.events import BinlogReader
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.clients.s3.bucket import Bucket
@@ -94,6 +96,7 @@ class RecoveryPlan:
         only: If not empty, only these tables are loaded and replayed, without accounts, views and stored programs.
         baseline: For a physical backup, the object definitions as read from the restored server. Unlike a dump, a
             physical backup has no metadata that lists them.
+        unarchived: The part of a member's binary log that follows the archived pieces.
     """
 
     archive: Archive
@@ -106,6 +109,13 @@ class RecoveryPlan:
     following: Commit | None
     only: frozenset[Name] = frozenset()
     baseline: RestorePlan | None = None
+    unarchived: MemberPieces | None = None
+
+    def open(self, wanted: GtidSet, keyring: Keyring | None) -> Generator[tuple[Piece, BinlogReader], None, None]:
+        """Yield the binlog pieces that contain `wanted`, in order. See `open_pieces`."""
+        yield from open_pieces(self.archive, self.numbers, wanted, keyring)
+        if self.unarchived:
+            yield from self.unarchived.open(wanted)
 
 
 def plan_recovery(

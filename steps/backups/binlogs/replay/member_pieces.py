@@ -1,0 +1,83 @@
+"""Presents a member's own binary log as binlog pieces, so that a replay can use transactions that are not archived."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator
+from dataclasses import dataclass
+from itertools import islice
+
+from steps.backups.binlogs.archive.documents import Piece
+from steps.clients.mysql.binlog.events import FORMAT_DESCRIPTION, BinlogReader, Event, Transaction
+from steps.clients.mysql.binlog.stream import follow
+from steps.clients.mysql.connection import Credentials
+from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.core.timestamps import EPOCH
+
+PIECE_BYTES = 16 << 20
+"""Size after which a new piece starts. A replay limits how far it runs ahead of the replica by whole pieces."""
+
+
+@dataclass(frozen=True)
+class MemberPieces:
+    """Consecutive parts of one member's binary log. Only their manifests are kept, and the events are streamed."""
+
+    address: str
+    credentials: Credentials
+    pieces: tuple[Piece, ...]
+
+    @classmethod
+    def survey(
+        cls, address: str, credentials: Credentials, known: GtidSet, wanted: GtidSet, first_number: int
+    ) -> MemberPieces:
+        """Read the log without the transactions in `known`, until all of `wanted` has been seen."""
+        pieces: list[Piece] = []
+        for file, gtids in _cut(address, credentials, known, wanted - known):
+            known |= gtids
+            number = first_number + len(pieces)
+            pieces.append(Piece(number=number, known=known, newest=EPOCH, gtids=gtids, source=f"{address}/{file}"))
+        return cls(address, credentials, tuple(pieces))
+
+    def open(self, wanted: GtidSet) -> Generator[tuple[Piece, BinlogReader], None, None]:
+        """Yield the pieces from the first to the last one that has a `wanted` transaction, each with a reader."""
+        needed = [at for at, piece in enumerate(self.pieces) if piece.gtids & wanted]
+        if not needed:
+            return
+        pieces = self.pieces[needed[0] : needed[-1] + 1]
+        with follow(self.address, self.credentials, pieces[0].before) as stream, stream.long_timeout():
+            transactions = stream.reader.transactions()
+            for piece in pieces:
+                yield piece, _PieceReader(stream.reader, islice(transactions, len(piece.gtids)))
+
+
+def _cut(address: str, credentials: Credentials, known: GtidSet, missing: GtidSet) -> Iterator[tuple[int, GtidSet]]:
+    """Yield the transactions of each piece, after a number that identifies their binary log file."""
+    if not (remaining := len(missing)):
+        return
+    gtids: list[Gtid] = []
+    file = size = 0
+    with follow(address, credentials, known) as stream, stream.long_timeout():
+        for item in stream.reader:
+            starts_file = isinstance(item, Event) and item.type == FORMAT_DESCRIPTION
+            if isinstance(item, Transaction):
+                gtids.append(item.gtid)
+                size += item.size
+                remaining -= item.gtid in missing
+            if gtids and (starts_file or size >= PIECE_BYTES or not remaining):
+                yield file, GtidSet.of(gtids)
+                gtids, size = [], 0
+            if not remaining:
+                return
+            file += starts_file
+
+
+class _PieceReader(BinlogReader):
+    """Yields some of the transactions of another reader."""
+
+    def __init__(self, whole: BinlogReader, transactions: Iterator[Transaction]) -> None:
+        self._whole, self._transactions = whole, transactions
+
+    def transactions(self) -> Iterator[Transaction]:
+        for transaction in self._transactions:
+            self.format_description = self._whole.format_description
+            self.checksum_bytes = self._whole.checksum_bytes
+            yield transaction
