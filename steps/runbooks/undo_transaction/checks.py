@@ -10,7 +10,15 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from steps.clients.mysql.connection import quoted
 from steps.clients.mysql.tokens import Name
-from steps.runbooks.undo_transaction.definitions import Column, Definition, ForeignKey, Index, digest, read_definition
+from steps.runbooks.undo_transaction.definitions import (
+    Column,
+    Definition,
+    ForeignKey,
+    Index,
+    digest,
+    identical,
+    read_definition,
+)
 from steps.runbooks.undo_transaction.server import Server
 from steps.runbooks.undo_transaction.staging import ID, Staging
 from steps.runbooks.undo_transaction.store import Change
@@ -148,10 +156,10 @@ class Checks:
     def _compare_rows(self, staging: Staging, changes: Sequence[Change]) -> None:
         table = staging.table.definition
         assert table.key
-        same = _identical([column for column in table.columns if not column.virtual], "n", "l")
+        same = identical([column for column in table.columns if not column.virtual], "n", "l")
         if staging.table.rules:
             # For a row that differs, select one character per column, which is "x" if that column differs.
-            each = ("'='" if one.virtual else f"IF({_identical([one], 'n', 'l')}, '=', 'x')" for one in table.columns)
+            each = ("'='" if one.virtual else f"IF({identical([one], 'n', 'l')}, '=', 'x')" for one in table.columns)
             same = f"IF({same}, '1', CONCAT({', '.join(each)}))"
         rows = self._server.fields(
             [f"-n.{ID}", table.identity("l"), same],
@@ -198,7 +206,7 @@ class Checks:
         self._record("needs", self._server.fields(fields, needs if changed else f"{needs} AND NOT {found}"), key)
         # A row that has no parent cannot be updated either, if the update changes its entry in the key's index.
         if (entry := staging.table.definition.checked_with(key)) != columns:
-            moved = f"{_differing(staging, columns, '>', compared=entry)} AND {_identical(columns, 's', 't')}"
+            moved = f"{_differing(staging, columns, '>', compared=entry)} AND {identical(columns, 's', 't')}"
             self._record("needs", self._server.fields(fields, f"{moved} AND NOT {found}"), key)
         if changed:
             self._record("leaves", self._server.fields([f"-s.{ID}"], _differing(staging, columns, "<")), key)
@@ -243,10 +251,6 @@ class Checks:
             after = f" AND s.{ID} <= {-number} AND (s.{ID} < {-number} OR {child.identity('c')} > '{identity}')"
 
 
-def _identical(columns: Sequence[Column], one: str, other: str) -> str:
-    return f"({' AND '.join(f'{column.exact(one)} <=> {column.exact(other)}' for column in columns)})"
-
-
 def _equal(columns: Sequence[Column], alias: str, others: Sequence[Column], other_alias: str) -> str:
     return " AND ".join(
         f"{one.of(alias)} = {other.of(other_alias)}" for one, other in zip(columns, others, strict=True)
@@ -268,5 +272,5 @@ def _differing(
     present = " AND ".join(f"{column.of('s')} IS NOT NULL" for column in columns)
     return (
         f"{staging.sql} s LEFT JOIN {staging.sql} t ON t.{ID} = -s.{ID} {join}"
-        f" WHERE s.{ID} {side} 0 AND {present} AND NOT {_identical(compared or columns, 's', 't')}"
+        f" WHERE s.{ID} {side} 0 AND {present} AND NOT {identical(compared or columns, 's', 't')}"
     )

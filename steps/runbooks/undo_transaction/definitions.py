@@ -182,6 +182,11 @@ class Definition:
         return digest([column.exact(alias) for column in self.key.columns]) if self.key else "'-'"
 
 
+def identical(columns: Sequence[Column], one: str, other: str) -> str:
+    """Return an SQL condition that is true if two rows have the same bytes in `columns`."""
+    return f"({' AND '.join(f'{column.exact(one)} <=> {column.exact(other)}' for column in columns)})"
+
+
 def digest(expressions: Sequence[str]) -> str:
     """Return an expression for a short hash of several values, which is NULL if any of them is NULL."""
     values = ", '.', ".join(f"HEX({expression})" for expression in expressions)

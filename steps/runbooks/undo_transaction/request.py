@@ -12,10 +12,28 @@ from steps.clients.mysql.gtid import GtidSet
 
 if TYPE_CHECKING:
     from steps.backups.binlogs.archive.layout import Archive
+    from steps.backups.catalog.listing import Backup
+    from steps.backups.dump_format.metadata import RestorePlan
     from steps.backups.encryption import Keyring
+    from steps.backups.loading.rows import Target
+    from steps.clients.s3.bucket import Bucket
 
 CONFLICTS_FILE = "report-conflicts.csv"
 BATCH_ROWS, ROWS_PER_SECOND = 5000, 50_000
+MISSING_CASCADES = "missing-cascades"
+"""Value of `accept` with which the undo restores only the logged rows."""
+
+
+@dataclass(frozen=True)
+class Scratch:
+    """The backups of the cluster's namespace, and a function that restores one on a new scratch server.
+
+    `restore` loads the given part of a dump, or all of a physical backup.
+    """
+
+    bucket: Bucket
+    namespace: str
+    restore: Callable[[Backup, RestorePlan | None], Target]
 
 
 @dataclass(frozen=True)
@@ -28,6 +46,7 @@ class LiveCluster:
     credentials: Credentials
     archives: Callable[[], Sequence[Archive]]
     keyring: Keyring | None = None
+    scratch: Scratch | None = None
 
 
 @dataclass(frozen=True)
@@ -39,6 +58,7 @@ class Request:
         resumed: Whether an earlier pod of the workflow started the undo, and may have changed rows.
         by_column: Whether to restore only the changed columns of an updated row (`level=column`).
         tables: Patterns of the tables to undo. If empty, all tables are undone.
+        logged_only: Whether to leave out the child rows of cascades that were not logged.
     """
 
     gtids: GtidSet
@@ -52,3 +72,4 @@ class Request:
     resumed: bool = False
     by_column: bool = False
     tables: tuple[str, ...] = ()
+    logged_only: bool = False

@@ -74,6 +74,7 @@ class Result:
         notes: Sentences about changes that are kept and about columns that were added since.
         avoidable: The number of conflicts that `level=column` would avoid, or None if they were not counted.
         deferred: Whether the preflight left the planning to the undo step.
+        missing_cascades: The child tables whose cascaded changes are not undone, as the user has accepted.
     """
 
     cluster: str
@@ -89,6 +90,7 @@ class Result:
     notes: list[str] = field(default_factory=list)
     avoidable: int | None = None
     deferred: bool = False
+    missing_cascades: list[str] = field(default_factory=list)
 
     @property
     def planned(self) -> int:
@@ -107,7 +109,8 @@ class Result:
     def scope(self) -> list[str]:
         """The transactions, and the kinds of change in each table, which an approval covers."""
         changes = [f"{action} rows in {table.name}" for table in self.tables for action in table.actions]
-        return [f"undo {self.gtids}", *changes]
+        omissions = [f"leave out the cascades into {name}" for name in self.missing_cascades]
+        return [f"undo {self.gtids}", *changes, *omissions]
 
     @property
     def remarks(self) -> list[str]:

@@ -13,20 +13,23 @@ from pathlib import Path
 import mysql.connector
 
 from steps.clients.mysql.connection import SERVER_PORT, quoted, session
-from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.cluster.policy import approved_plan
 from steps.cluster.work_tables import remove_leftovers
 from steps.core import polling
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import Progress, log
-from steps.core.report.text import counted
+from steps.core.report.text import counted, join_names
 from steps.runbooks.undo_transaction import samples
 from steps.runbooks.undo_transaction.alterations import AddedColumns
 from steps.runbooks.undo_transaction.batches import Applier, Stopped, logged_bytes
+from steps.runbooks.undo_transaction.cascade_plan import CannotDerive
+from steps.runbooks.undo_transaction.cascades import Cascade, DerivedChanges
 from steps.runbooks.undo_transaction.checks import Checks, Related
+from steps.runbooks.undo_transaction.derivation import Derivation
 from steps.runbooks.undo_transaction.images import EventWriter
 from steps.runbooks.undo_transaction.ordering import order
-from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, LiveCluster, Request
+from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, MISSING_CASCADES, LiveCluster, Request
 from steps.runbooks.undo_transaction.result import Result, Verdict
 from steps.runbooks.undo_transaction.scan import Scan, cannot_undo
 from steps.runbooks.undo_transaction.selection import TableSelection
@@ -48,30 +51,31 @@ def undo(cluster: LiveCluster, request: Request, folder: Path) -> Result:
     Raises:
         Temporary: The primary or the bucket stayed unavailable. Calling this again resumes the undo.
     """
-    result = _undo_with_retries(cluster, request, folder)
-    if result.conflicts and not request.by_column and result.verdict in (Verdict.PLANNED, Verdict.REFUSED):
-        result.avoidable = _count_avoidable(cluster, request, result)
+    with tempfile.TemporaryDirectory(prefix="undo-") as work, closing(DerivedChanges(Path(work))) as derived:
+        result = _undo_with_retries(cluster, request, derived, folder)
+        if result.conflicts and not request.by_column and result.verdict in (Verdict.PLANNED, Verdict.REFUSED):
+            result.avoidable = _count_avoidable(cluster, request, derived, result)
     return result
 
 
-def _count_avoidable(cluster: LiveCluster, request: Request, result: Result) -> int | None:
+def _count_avoidable(cluster: LiveCluster, request: Request, derived: DerivedChanges, result: Result) -> int | None:
     """Plan the undo again with `level=column`, and return by how much that reduces the conflicts, if it is known."""
     if not any(table.update_conflicts for table in result.tables):
         return None
     with tempfile.TemporaryDirectory() as folder, suppress(StepError):
         other = replace(request, apply=False, skip_conflicts=True, by_column=True)
-        plan = _Attempt(cluster, other, Path(folder) / CONFLICTS_FILE, 0, False).run()
+        plan = _Attempt(cluster, other, derived, Path(folder) / CONFLICTS_FILE, 0, False).run()
         if plan.verdict in (Verdict.PLANNED, Verdict.NOTHING_TO_DO):
             return max(0, result.conflicts - plan.conflicts)
     return None
 
 
-def _undo_with_retries(cluster: LiveCluster, request: Request, folder: Path) -> Result:
+def _undo_with_retries(cluster: LiveCluster, request: Request, derived: DerivedChanges, folder: Path) -> Result:
     deadline = polling.now() + FAILOVER_SECONDS
     undone, uncounted = 0, request.resumed
     while True:
         for _ in (wait := polling.poll_until(deadline, interval=1.0)):
-            attempt = _Attempt(cluster, request, folder / CONFLICTS_FILE, undone, uncounted)
+            attempt = _Attempt(cluster, request, derived, folder / CONFLICTS_FILE, undone, uncounted)
             try:
                 return attempt.run()
             except Temporary as error:
@@ -92,7 +96,17 @@ class _Attempt:
         uncounted: Whether earlier attempts may have changed more rows than `undone`.
     """
 
-    def __init__(self, cluster: LiveCluster, request: Request, conflicts: Path, undone: int, uncounted: bool) -> None:
+    def __init__(
+        self,
+        cluster: LiveCluster,
+        request: Request,
+        derived: DerivedChanges,
+        conflicts: Path,
+        undone: int,
+        uncounted: bool,
+    ) -> None:
+        self._derived = derived
+        self._to_derive: dict[Gtid, Cascade] = {}
         self._cluster, self._request, self._conflicts = cluster, request, conflicts
         self._result = Result(cluster.name, request.gtids, undone=undone, uncounted=uncounted)
         self._has_read_progress = False
@@ -103,34 +117,55 @@ class _Attempt:
         return self._result
 
     def run(self) -> Result:
-        cluster, request, result = self._cluster, self._request, self._result
-        self._address = address = cluster.primary()
         self._conflicts.write_text(",".join(samples.CONFLICT_FIELDS) + "\n")
         try:
-            with ExitStack() as stack:
-                stack.callback(gc.set_threshold, *gc.get_threshold())
-                gc.set_threshold(_GC_THRESHOLD)
-                primary = session(address, SERVER_PORT, cluster.credentials, what="the primary", read_timeout=120)
-                self._server = Server(stack.enter_context(primary), request.workflow)
-                if request.apply:
-                    self._server.take_over(WRITER_LOCK)
-                folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="undo-"))
-                self._store = stack.enter_context(closing(Store(Path(folder))))
-                try:
-                    self._run()
-                except BaseException as error:
-                    with suppress(mysql.connector.Error):
-                        self._clean_up()
-                    if isinstance(error, mysql.connector.Error) and error.errno in INTERRUPTED:
-                        raise Temporary(f"The primary interrupted the undo with error {error.errno}.") from None
-                    raise
-                self._clean_up()
+            self._run_on_primary()
+            while self._to_derive:
+                self._derive()
+                self._run_on_primary()
         except Refused as error:
             self._record_refusal(str(error))
         except sqlite3.OperationalError as error:
             advice = "It needs free space in /tmp for about twice the size of the transactions"
             raise StepError(f"The step cannot use its work file ({error}). {advice}.") from error
-        return result
+        return self._result
+
+    def _run_on_primary(self) -> None:
+        cluster, request = self._cluster, self._request
+        self._address = address = cluster.primary()
+        with ExitStack() as stack:
+            stack.callback(gc.set_threshold, *gc.get_threshold())
+            gc.set_threshold(_GC_THRESHOLD)
+            primary = session(address, SERVER_PORT, cluster.credentials, what="the primary", read_timeout=120)
+            self._server = Server(stack.enter_context(primary), request.workflow)
+            if request.apply:
+                self._server.take_over(WRITER_LOCK)
+            folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="undo-"))
+            self._store = stack.enter_context(closing(Store(Path(folder))))
+            try:
+                self._run()
+            except BaseException as error:
+                with suppress(mysql.connector.Error):
+                    self._clean_up()
+                if isinstance(error, mysql.connector.Error) and error.errno in INTERRUPTED:
+                    raise Temporary(f"The primary interrupted the undo with error {error.errno}.") from None
+                raise
+            self._clean_up()
+
+    def _derive(self) -> None:
+        """Derive the cascades on a scratch server. No session on the primary is open meanwhile."""
+        cascades, self._to_derive = self._to_derive, {}
+        try:
+            Derivation(self._cluster, self._request, cascades, self._derived).run(self._extent)
+        except CannotDerive as error:
+            children = join_names(sorted({str(name) for cascade in cascades.values() for name in cascade.children}))
+            problem = (
+                f"the transactions may have cascaded into {children}. The server did not log those changes, because it "
+                "is older than MySQL 9.6 or uses innodb_native_foreign_keys. Deriving them needs a backup and the "
+                f"binlogs since, but {error}"
+            )
+            advice = f"To restore only the logged rows, set accept={MISSING_CASCADES}"
+            raise Refused.because([f"{problem}. {advice}"]) from None
 
     def _record_refusal(self, message: str) -> None:
         result = self._result
@@ -152,12 +187,13 @@ class _Attempt:
         cluster, request, result, server = self._cluster, self._request, self._result, self._server
         credentials, wanted = cluster.credentials, request.gtids
         extent = find_extent(cluster.archives(), cluster.created, self._address, credentials, wanted, request.history)
+        self._extent = extent
         server.create_progress_table()
         added = AddedColumns()
         while True:
             position = Log(extent, wanted, self._address, credentials, cluster.keyring)
             self._selection = TableSelection(server, request.tables)
-            scan = Scan(server, position, self._store, wanted, request.by_column, self._selection, added)
+            scan = Scan(server, position, self._store, wanted, request.by_column, self._selection, added, self._derived)
             scan.read()
             if added.as_expected:
                 break
@@ -166,7 +202,11 @@ class _Attempt:
         self._count_batches(scan)
         if scan.problems:
             raise scan.problems[0]
+        if not (request.logged_only or self._derived.covers(scan.cascades.found)):
+            self._to_derive = scan.cascades.found
+            return
         result.notes = self._selection.notes()
+        self._note_cascades(sorted(map(str, scan.cascades.children)))
         server.describe_format(position.format_description)
         self._writer = EventWriter(server.server_id, position.checksum_bytes)
         try:
@@ -193,7 +233,18 @@ class _Attempt:
             self._apply()
             scan.read_new_batches()
             self._count_batches(scan)
-            result.verdict = Verdict.INCOMPLETE if result.conflicts or result.problem else Verdict.UNDONE
+            is_incomplete = result.conflicts or result.problem or result.missing_cascades
+            result.verdict = Verdict.INCOMPLETE if is_incomplete else Verdict.UNDONE
+
+    def _note_cascades(self, children: list[str]) -> None:
+        if not children:
+            return
+        if self._request.logged_only:
+            self._result.missing_cascades = children
+            outcome = "They are not undone, so these tables may lack rows or references."
+        else:
+            outcome = f"They were derived on a scratch server from backup {self._derived.backup}."
+        self._result.notes.append(f"The server did not log the cascades into {', '.join(children)}. {outcome}")
 
     def _count_batches(self, scan: Scan) -> None:
         result = self._result
@@ -228,6 +279,16 @@ class _Attempt:
         self._check_cycles()
         self._check_tables_left_out()
         self._check_added_columns()
+        self._check_rekeyed()
+
+    def _check_rekeyed(self) -> None:
+        """Refuse what would need to know which derived delete and insert belong to the same row."""
+        for table, counts in zip(self._store.tables, self._tables, strict=True):
+            subject = f"the transactions changed primary keys in {table.name} while cascades were not logged"
+            if table.rekeyed and table.added:
+                cannot_undo(f"{subject}, and the values of its new columns would be lost")
+            if table.rekeyed and counts.conflicts and self._request.skip_conflicts:
+                cannot_undo(f"{subject}, so its rows with a conflict cannot be skipped")
 
     def _check_tables_left_out(self) -> None:
         """Refuse the undo if a row violates a foreign key to or from a table that `tables` leaves out."""

@@ -10,6 +10,7 @@ RUNBOOK = Declaration(
     changes=("data",),
     dry_run="Reports the rows that would change, and the conflicts.",
     approval=True,
+    account="tiphys-verifications",
     cluster_lock=True,
     work_tables=True,
 )

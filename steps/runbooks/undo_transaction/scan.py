@@ -44,6 +44,7 @@ from steps.runbooks.undo_transaction.alterations import (
     read_alteration,
     without_columns,
 )
+from steps.runbooks.undo_transaction.cascades import CascadeFinder, DerivedChanges
 from steps.runbooks.undo_transaction.column_level import ColumnRules
 from steps.runbooks.undo_transaction.definitions import read_definition
 from steps.runbooks.undo_transaction.images import bitmap, full_image, rows_of, split_images, whole_event
@@ -94,9 +95,11 @@ class Scan:
 
     Args:
         by_column: Whether later changes to other columns of an updated row are kept instead of being conflicts.
+        derived: Changes to child tables, which take the place of those tables' logged events.
 
     Attributes:
         batches: The committed batches that undo the wanted transactions and have not been undone themselves.
+        cascades: The cascades that the wanted transactions may have caused, and that the server did not log.
         committed: Commit times of the first and last wanted transaction.
         problems: Reasons to refuse the undo. The scan continues after a problem, so that `batches` is complete.
     """
@@ -110,11 +113,14 @@ class Scan:
         by_column: bool = False,
         selection: TableSelection | None = None,
         added: AddedColumns | None = None,
+        derived: DerivedChanges | None = None,
     ) -> None:
         self._server, self._log, self._store, self._wanted = server, log, store, wanted
         self._by_column = by_column
         self._selection = selection or TableSelection(server)
         self._added = added or AddedColumns()
+        self._derived = derived
+        self.cascades = CascadeFinder(server, self._selection)
         self._new_triggers: dict[Name, set[str]] = {}
         self._tables: dict[Name, Table] = {}
         self._merged, self._earlier = wanted, log.known
@@ -192,7 +198,12 @@ class Scan:
                 elif merged:
                     selected = True
                     table = self._table(gtid, map_event, layout, checksum)
-                    self._merge(gtid, table, whole_event(event), layout, checksum, may_cascade=batch is None)
+                    event = whole_event(event)
+                    if batch is None:
+                        table.interleaved |= table.written_by_others
+                        self._find_cascades(gtid, table, event, layout, checksum)
+                    if not (self._derived and name in self._derived.tables.get(gtid, ())):
+                        self._merge(gtid, table, event, layout, checksum)
                 elif known := self._tables.get(name):
                     self._note_other(gtid, known, whole_event(event), layout, checksum, batch)
             elif kind == QUERY and not is_begin(event, checksum):
@@ -210,6 +221,8 @@ class Scan:
                 self._prepared = {xid: other for xid, other in self._prepared.items() if other != gtid}
             elif kind == _INCIDENT:
                 cannot_undo(f"the binary log reports lost events at {gtid}")
+        if wanted and not self._only_batches:
+            self._merge_derived(gtid)
         if batch and not selected and batch.run != self._server.progress and batch in self.batches:
             self.batches.remove(batch)  # Another run undid the same transactions, but in other tables.
 
@@ -251,14 +264,15 @@ class Scan:
             if table := self._tables.get(names[-1]):
                 _note_alteration(gtid, table, alteration)
             return
+        tracked = self._tables.keys() | self.cascades.children
         if statement.kind == "SCHEMA" and statement.verb == "DROP":
-            names = [name for name in self._tables if name.schema == names[0].schema]
+            names = [name for name in tracked if name.schema == names[0].schema]
         elif statement.kind == "TABLE" and statement.verb in ("ALTER", "DROP", "RENAME", "TRUNCATE"):
             names += filter(None, [statement.exchanged])
         else:
             return
         for name in names:
-            if name in self._tables and "TEMPORARY" not in statement.modifiers:
+            if name in tracked and "TEMPORARY" not in statement.modifiers:
                 if any(is_shadow_of(other.table, name.table) for other in names):
                     subject = "an online schema change"
                 cannot_undo(f"{name} was altered since, by {gtid} ({subject})")
@@ -326,35 +340,51 @@ class Scan:
                 converted(before), converted(after), frozenset(sources.index(at) for at in diffs if at in sources)
             )
 
-    def _merge(
-        self, gtid: Gtid, table: Table, event: Event, layout: TableMap, checksum: int, *, may_cascade: bool
-    ) -> None:
+    def _find_cascades(self, gtid: Gtid, table: Table, event: Event, layout: TableMap, checksum: int) -> None:
+        """Record the foreign key actions that an event of a wanted transaction may have triggered unlogged."""
+        self._cascades_unknown |= _may_cascade_unlogged(event)
+        definition, is_update = table.definition, ROW_EVENTS[event.type] == "update"
+        keys = [key for key in definition.children if (key.on_update if is_update else key.on_delete)]
+        keys = keys if _may_cascade_unlogged(event) else []
+        is_child = any(key.on_delete or key.on_update for key in definition.parents)
+        if is_update and (keys or (is_child and not flags_of(event) & CASCADES_LOGGED)):
+            rows = self._row_changes(gtid, table, event, layout, checksum)
+            keys = [key for key in keys if _changes(table, key.parent_columns, rows)]
+            if any(before and after and before[0] != after[0] for before, after, _ in rows):
+                self.cascades.of(gtid).rekeyed.add(table.name)
+        for key in keys:
+            if gtid in self._prepared.values():
+                cannot_undo(f"the XA transaction {gtid} may have cascaded through the foreign key {key} unlogged")
+            self.cascades.follow(gtid, key, on_update=is_update)
+
+    def _merge_derived(self, gtid: Gtid) -> None:
+        for map_event, event, checksum in self._derived.events(gtid) if self._derived else ():
+            layout = read_table_map(map_event, checksum)
+            table = self._table(gtid, map_event, layout, checksum)
+            table.interleaved |= table.written_by_others
+            if table.name in self.cascades.of(gtid).rekeyed:
+                table.rekeyed, table.rules = True, None
+            self._merge(gtid, table, event, layout, checksum)
+
+    def _merge(self, gtid: Gtid, table: Table, event: Event, layout: TableMap, checksum: int) -> None:
+        body, at, complete = rows_of(event, checksum)
+        if complete and ROW_EVENTS[event.type] == "delete" and _is_as_logged(table, layout):
+            self._store.add_deletes(table, split_images(body, at, table.key))
+            return
+        is_undo = gtid not in self._wanted
+        for row in self._row_changes(gtid, table, event, layout, checksum):
+            self._store.add(table, *row, is_undo)
+
+    def _row_changes(self, gtid: Gtid, table: Table, event: Event, layout: TableMap, checksum: int) -> list[_RowChange]:
         body, at, complete = rows_of(event, checksum)
         if not complete:
             cannot_undo(f"{gtid} has incomplete row images of {table.name}, because binlog_row_image was not FULL")
-        kind = ROW_EVENTS[event.type]
-        table.interleaved |= table.written_by_others and may_cascade
-        unlogged = may_cascade and _may_cascade_unlogged(event)
-        self._cascades_unknown |= unlogged
-        rows: list[_RowChange] = []
         if event.type == PARTIAL_UPDATE or not _is_as_logged(table, layout):
-            rows = [_row_change(table, row) for row in self._read_rows(gtid, table, event, layout, checksum)]
-        elif kind == "delete":
-            self._store.add_deletes(table, split_images(body, at, table.key))
-        elif kind == "insert":
-            rows = [(None, after, None) for after in split_images(body, at, table.key)]
-        else:
-            images = split_images(body, at, table.key)
-            rows = [(before, after, None) for before, after in zip(images[::2], images[1::2], strict=True)]
-        for key in table.definition.children if unlogged else ():
-            if key.on_delete if kind == "delete" else key.on_update and _changes(table, key.parent_columns, rows):
-                cannot_undo(
-                    f"{gtid} may have cascaded through the foreign key {key}. The server did not log those changes, "
-                    "because it is older than MySQL 9.6 or uses innodb_native_foreign_keys"
-                )
-        is_undo = gtid not in self._wanted
-        for row in rows:
-            self._store.add(table, *row, is_undo)
+            return [_row_change(table, row) for row in self._read_rows(gtid, table, event, layout, checksum)]
+        images = split_images(body, at, table.key)
+        if ROW_EVENTS[event.type] == "insert":
+            return [(None, after, None) for after in images]
+        return [(before, after, None) for before, after in zip(images[::2], images[1::2], strict=True)]
 
     def _note_other(
         self, gtid: Gtid, table: Table, event: Event, layout: TableMap, checksum: int, batch: Batch | None

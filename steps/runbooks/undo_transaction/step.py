@@ -21,7 +21,7 @@ from steps.cluster.cluster_set import require_writable
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import journal
 from steps.cluster.locks.hold import hold_lock, lock_refusals
-from steps.cluster.options import RunOptions
+from steps.cluster.options import RunOptions, accepted_findings, finding_names
 from steps.cluster.policy import approved_plan
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.policy.production import is_production
@@ -32,7 +32,14 @@ from steps.core.errors import Incomplete, Refused, Temporary
 from steps.core.outputs import outputs_folder, report_unchanged
 from steps.core.parameters import Text
 from steps.core.termination import stop_on_sigterm
-from steps.runbooks.undo_transaction.request import BATCH_ROWS, CONFLICTS_FILE, ROWS_PER_SECOND, LiveCluster, Request
+from steps.runbooks.undo_transaction.request import (
+    BATCH_ROWS,
+    CONFLICTS_FILE,
+    MISSING_CASCADES,
+    ROWS_PER_SECOND,
+    LiveCluster,
+    Request,
+)
 from steps.runbooks.undo_transaction.result import Result, Verdict
 
 NAME = "undo-transaction"
@@ -87,6 +94,12 @@ class UndoOptions(_Transactions):
         help="Comma-separated tables to undo (schema.table); * and ? are wildcards. Changes to other tables are "
         "kept. By default, all tables are undone.",
     )
+    accept: str | None = option_field(
+        type=finding_names(),
+        default=None,
+        help=f"Set it to {MISSING_CASCADES} to restore only the logged rows of a transaction whose cascades were not "
+        "logged. The run then needs no backup, and ends with the verdict `incomplete`.",
+    )
 
     def request(self) -> Request:
         """Return the request to plan the undo. It stops early after a SIGTERM."""
@@ -100,6 +113,7 @@ class UndoOptions(_Transactions):
             should_stop=stop_on_sigterm(),
             by_column=self.level == "column",
             tables=split_patterns(self.tables),
+            logged_only=bool(accepted_findings(self.accept, [MISSING_CASCADES])),
         )
 
 
@@ -184,6 +198,7 @@ def _undo(kube: Kube, resource: Cluster, request: Request) -> Result:
     from steps.backups.encryption import Keyring
     from steps.clients.s3.bucket import Bucket
     from steps.runbooks.undo_transaction.run import undo
+    from steps.runbooks.undo_transaction.scratch import scratch_on_demand
 
     name, credentials = resource.name, root_credentials(kube, resource)
 
@@ -197,9 +212,12 @@ def _undo(kube: Kube, resource: Cluster, request: Request) -> Result:
     created, keyring = resource.created_at, Keyring.read(os.environ)
     if not os.environ.get("S3_BUCKET"):
         return undo(LiveCluster(name, created, primary, credentials, list), request, outputs_folder())
-    with closing(Bucket.from_environment(connections=16)) as bucket:
+    with (
+        closing(Bucket.from_environment(connections=16)) as bucket,
+        scratch_on_demand(kube, bucket, name, request.workflow) as scratch,
+    ):
         cluster = LiveCluster(
-            name, created, primary, credentials, lambda: archives_of(bucket, kube.namespace, name), keyring
+            name, created, primary, credentials, lambda: archives_of(bucket, kube.namespace, name), keyring, scratch
         )
         return undo(cluster, request, outputs_folder())
 
@@ -234,7 +252,12 @@ def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
         # Do not advise a dry run here, because it would hit the same error that kept this run from counting its rows.
         raise Incomplete(result.sentence, outputs)
     if result.verdict == Verdict.INCOMPLETE:
-        next_step = "Run a dry run to see what remains" if result.problem else "The report lists the conflicts"
+        if result.problem:
+            next_step = "Run a dry run to see what remains"
+        elif result.missing_cascades:
+            next_step = f"The cascades into {', '.join(result.missing_cascades)} are not undone"
+        else:
+            next_step = "The report lists the conflicts"
         raise Incomplete(f"{result.sentence} {next_step}.", outputs)
     return outputs
 

@@ -77,6 +77,8 @@ class Table:
         live_columns: The columns of the live table. Unlike `definition`, they include those that were added since.
         altered: Whether harmless DDL has changed the table since, so that `map_body` may not match it any more.
         rules: The rules for `level=column`, or None if whole rows are restored.
+        rekeyed: Whether some changes were derived on a scratch server, and may include changes of the primary key.
+            Such a change is recorded as a delete and an unrelated insert.
     """
 
     number: int
@@ -89,6 +91,7 @@ class Table:
     live_columns: tuple[Column, ...] = ()
     altered: bool = False
     rules: ColumnRules | None = None
+    rekeyed: bool = False
     key: Projection = field(init=False)
     _stored: Projection = field(init=False)
 

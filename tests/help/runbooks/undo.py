@@ -7,19 +7,25 @@ import subprocess
 import sys
 import tempfile
 import uuid
+from dataclasses import replace
 from pathlib import Path
 
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.members import read_logs
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.source import S3Source
+from steps.backups.loading.rows import Target
+from steps.backups.scratch.load import load_part
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import Temporary
 from steps.core.timestamps import require_time
-from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, LiveCluster, Request
+from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, LiveCluster, Request, Scratch
 from steps.runbooks.undo_transaction.run import undo
 from tests.help import PROJECT
 from tests.help.backups.binlogs import sql
+from tests.help.backups.recovery import empty
 from tests.help.mysql.group import ROOT
 
 
@@ -57,14 +63,28 @@ def live_cluster(name, created, addresses, bucket):
     return LiveCluster(name, require_time(created), primary, ROOT, lambda: archives_of(bucket, "tiphys", name))
 
 
-def run_undo(source, gtids, *, apply=True, workflow=None, **options):
-    """Run an undo and return its result.
+def scratch_on(server, source):
+    """Return a `Scratch` that loads dumps into `server`. It records the tables of each load in `source.loaded`."""
+
+    def restore(backup, part):
+        empty(server)
+        source.loaded = sorted(table.name for table in part.tables)
+        target = Target(server.address, ROOT)
+        load_part(target, S3Source(source.bucket, backup_prefix(backup.name)), part, backup.name, "run")
+        return target
+
+    return Scratch(source.bucket, "tiphys", restore)
+
+
+def run_undo(source, gtids, *, apply=True, workflow=None, scratch=None, **options):
+    """Run an undo and return its result. `scratch` is the server on which cascades are derived.
 
     The result gets an extra attribute, `listed`, which maps the (table, key) of each conflicting row to the reason.
     The attribute `lines` has the lines of the conflict report.
     """
     created = source.resource["metadata"]["creationTimestamp"]
     cluster = live_cluster(source.name, created, source.addresses, source.bucket)
+    cluster = replace(cluster, keyring=source.keyring, scratch=scratch and scratch_on(scratch, source))
     with tempfile.TemporaryDirectory() as folder:
         result = undo(cluster, Request(gtids, workflow or uuid.uuid4().hex, apply, **options), Path(folder))
         with (Path(folder) / CONFLICTS_FILE).open(newline="") as file:
