@@ -13,13 +13,12 @@ from workflows.building.sizes import MOVING
 
 DESCRIPTION = """\
 Reverses the row changes of the transactions in `gtid` while clients keep writing. It reads the binlog archive or the
-primary's own binlogs, and needs no backup. It is a dry run unless `dry-run` is false. The report shows the rows per
-table, sample values and conflicts.
+primary's own binlogs. It is a dry run unless `dry-run` is false. The report shows the rows per table, sample values and
+conflicts. Only cascades that were not logged, as on MySQL 8.4, need a backup, from which a scratch server derives them.
 
 A row that has changed again since is a conflict, and is never overwritten. With `level=column`, later changes to other
-columns are kept instead. The run refuses DDL, incomplete row images, cascades that were not logged, and tables that
-were altered since, except for new columns, indexes and partitions. Use `recover-table` for those. A production cluster
-needs an approval.
+columns are kept instead. The run refuses DDL, incomplete row images, and tables that were altered since, except for new
+columns, indexes and partitions. Use `recover-table` for those. A production cluster needs an approval.
 """
 
 

@@ -96,7 +96,7 @@ def remedies(
     if with_undo and any(map(can_be_undone, summaries)):
         if with_fallback and archived:
             names = _tables_to_recover(replace(summaries[0], incomplete=True))
-            text = "If a table has been altered since, or cascades were not logged, recover it:"
+            text = "If a table has been altered since, recover it:"
             found.append(Remedy(text, submit("recover-table", f"tables={names}", f"before-gtid={gtid}")))
         preview, undo = (
             submit("undo-transaction", f"gtid={gtid}", *undo_parameters, *more) for more in ((), ("dry-run=false",))

@@ -123,7 +123,7 @@ def list_transactions(
     """
     from steps.clients.mysql.binlog.files import LIVE_HISTORY
     from tiphys.binlogs.filters import parse_kinds
-    from tiphys.binlogs.listing import list_document, list_lines, restore_lines
+    from tiphys.binlogs.listing import cascade_warnings, list_document, list_lines, restore_lines
     from tiphys.binlogs.live import LiveServer
     from tiphys.binlogs.matches import Matches
     from tiphys.binlogs.remedies import Remedy, archive_note, remedies, shell_word, submit_words
@@ -152,6 +152,7 @@ def list_transactions(
         warnings = sources.search(window, add, rows if keys or columns else None)
     _require_columns(rows)
     shown, options = shortlist.result()[0], _given_options("kubeconfig", "namespace")
+    warnings = [*warnings, *cascade_warnings(shown)]
     target = [f"-c {shell_word(name)}", *_given_options("kubeconfig", "namespace", "endpoint", "mysql")]
     selection = {"table": tables, "kind": kinds, "key": keys, "column": columns}
     filters = [f"--{option} {shell_word(value)}" for option, values in selection.items() for value in values]
@@ -215,6 +216,7 @@ def show_transaction(
     """
     from steps.backups.binlogs.values import parse_gtids
     from steps.core.errors import BadParameters
+    from tiphys.binlogs.listing import cascade_warnings
     from tiphys.binlogs.live import LiveServer
     from tiphys.binlogs.remedies import archive_note, remedies
     from tiphys.binlogs.showing import show_document, show_lines
@@ -232,10 +234,13 @@ def show_transaction(
     _require_columns(rows)
     options, level = _given_options("kubeconfig", "namespace"), ["level=column"] if columns else []
     commands = remedies([summary], name, options, _program(), with_fallback=True, undo_parameters=level)
+    warnings = cascade_warnings([summary])
     if as_json:
-        click.echo(json.dumps(show_document(summary, rows) | _shared_values(rows, commands), indent=2))
+        document = {**show_document(summary, rows), "warnings": warnings}
+        click.echo(json.dumps(document | _shared_values(rows, commands), indent=2))
     else:
         _echo(show_lines(summary, rows))
+        _warn(warnings)
         _echo_commands(commands, archive_note([summary]))
     _fail_on_unchecked(rows)
 

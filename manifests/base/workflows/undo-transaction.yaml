@@ -6,13 +6,12 @@ metadata:
   annotations:
     tiphys.dev/about: |
       Reverses the row changes of the transactions in `gtid` while clients keep writing. It reads the binlog archive or the
-      primary's own binlogs, and needs no backup. It is a dry run unless `dry-run` is false. The report shows the rows per
-      table, sample values and conflicts.
+      primary's own binlogs. It is a dry run unless `dry-run` is false. The report shows the rows per table, sample values and
+      conflicts. Only cascades that were not logged, as on MySQL 8.4, need a backup, from which a scratch server derives them.
 
       A row that has changed again since is a conflict, and is never overwritten. With `level=column`, later changes to other
-      columns are kept instead. The run refuses DDL, incomplete row images, cascades that were not logged, and tables that
-      were altered since, except for new columns, indexes and partitions. Use `recover-table` for those. A production cluster
-      needs an approval.
+      columns are kept instead. The run refuses DDL, incomplete row images, and tables that were altered since, except for new
+      columns, indexes and partitions. Use `recover-table` for those. A production cluster needs an approval.
     workflows.argoproj.io/description: Reverses a wrong DELETE, UPDATE or INSERT.
     workflows.argoproj.io/title: Undo transactions
   labels:
@@ -56,6 +55,9 @@ spec:
       - name: tables
         description: Comma-separated tables to undo (schema.table); * and ? are wildcards. Changes to other tables are kept. By default, all tables are undone.
         value: ''
+      - name: accept
+        description: Set it to missing-cascades to restore only the logged rows of a transaction whose cascades were not logged. The run then needs no backup, and ends with the verdict `incomplete`.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: undo
@@ -96,7 +98,7 @@ spec:
     runAsUser: 65532
     seccompProfile:
       type: RuntimeDefault
-  serviceAccountName: tiphys-runbooks
+  serviceAccountName: tiphys-verifications
   templates:
     - metadata:
         annotations:
@@ -119,6 +121,7 @@ spec:
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--level={{inputs.parameters.level}}"
           - "--tables={{inputs.parameters.tables}}"
+          - "--accept={{inputs.parameters.accept}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -282,6 +285,7 @@ spec:
           - name: dry-run
           - name: level
           - name: tables
+          - name: accept
           - name: s3-prefix
             valueFrom:
               configMapKeyRef:
@@ -397,6 +401,7 @@ spec:
           - "--history={{inputs.parameters.history}}"
           - "--level={{inputs.parameters.level}}"
           - "--tables={{inputs.parameters.tables}}"
+          - "--accept={{inputs.parameters.accept}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -567,6 +572,7 @@ spec:
           - name: history
           - name: level
           - name: tables
+          - name: accept
           - name: s3-prefix
             valueFrom:
               configMapKeyRef:
@@ -796,6 +802,8 @@ spec:
                   value: '{{workflow.parameters.level}}'
                 - name: tables
                   value: '{{workflow.parameters.tables}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
             template: undo-undo-preflight-run
         - - name: approval
             template: approval
@@ -819,6 +827,8 @@ spec:
                   value: '{{workflow.parameters.level}}'
                 - name: tables
                   value: '{{workflow.parameters.tables}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
             template: undo-undo-transaction-run
             when: '{{steps.undo-preflight.outputs.parameters.go}} == true'
     - metadata:
@@ -914,6 +924,7 @@ spec:
           - name: dry-run
           - name: level
           - name: tables
+          - name: accept
       outputs:
         parameters:
           - name: go
@@ -950,6 +961,8 @@ spec:
                   value: '{{inputs.parameters.level}}'
                 - name: tables
                   value: '{{inputs.parameters.tables}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
             template: undo-preflight
       synchronization:
         mutexes:
@@ -965,6 +978,7 @@ spec:
           - name: history
           - name: level
           - name: tables
+          - name: accept
       retryStrategy:
         backoff:
           duration: "1s"
@@ -991,6 +1005,8 @@ spec:
                   value: '{{inputs.parameters.level}}'
                 - name: tables
                   value: '{{inputs.parameters.tables}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
             template: undo-transaction
       synchronization:
         mutexes:

@@ -18,10 +18,10 @@ from steps.clients.mysql.binlog.events import HEADER, QUERY, Event, Transaction,
 from steps.clients.mysql.binlog.payload import plain_events
 from steps.clients.mysql.binlog.row_images import (
     CASCADES_LOGGED,
-    NO_FOREIGN_KEY_CHECKS,
     Image,
     Row,
     flags_of,
+    may_cascade_unlogged,
     read_rows,
 )
 from steps.clients.mysql.binlog.rows import (
@@ -190,7 +190,7 @@ class Scan:
                 if batch is None and name.schema == SCHEMA and (batch := read_batch(gtid, event, layout, checksum)):
                     merged = wanted or self._add_batch(batch)
                 elif merged and not self._selection.selects(name):
-                    if batch is None and _may_cascade_unlogged(event):
+                    if batch is None and may_cascade_unlogged(event):
                         self._cascades_unknown = True
                         self._selection.refuse_cascades(name)
                 elif self._only_batches:
@@ -342,10 +342,10 @@ class Scan:
 
     def _find_cascades(self, gtid: Gtid, table: Table, event: Event, layout: TableMap, checksum: int) -> None:
         """Record the foreign key actions that an event of a wanted transaction may have triggered unlogged."""
-        self._cascades_unknown |= _may_cascade_unlogged(event)
+        self._cascades_unknown |= may_cascade_unlogged(event)
         definition, is_update = table.definition, ROW_EVENTS[event.type] == "update"
         keys = [key for key in definition.children if (key.on_update if is_update else key.on_delete)]
-        keys = keys if _may_cascade_unlogged(event) else []
+        keys = keys if may_cascade_unlogged(event) else []
         is_child = any(key.on_delete or key.on_update for key in definition.parents)
         if is_update and (keys or (is_child and not flags_of(event) & CASCADES_LOGGED)):
             rows = self._row_changes(gtid, table, event, layout, checksum)
@@ -420,10 +420,6 @@ def _is_as_logged(table: Table, layout: TableMap) -> bool:
     """Return whether an event has the same columns as the first change to its table."""
     # An added column can take the place of the hidden column of a dropped functional index.
     return layout == table.layout and not (table.altered and len(table.live_columns) > len(table.definition.columns))
-
-
-def _may_cascade_unlogged(event: Event) -> bool:
-    return ROW_EVENTS[event.type] != "insert" and not flags_of(event) & (CASCADES_LOGGED | NO_FOREIGN_KEY_CHECKS)
 
 
 def _note_alteration(gtid: Gtid, table: Table, alteration: Alteration) -> None:
