@@ -6,6 +6,10 @@ SHELL := /bin/bash
 .SHELLFLAGS := -o pipefail -c
 unexport PYTHONDONTWRITEBYTECODE
 export PATH := $(CURDIR)/$(BIN):$(PATH)
+# MYSQL counts only on the command line, because other tools use that name for the path of the client.
+ifeq ($(origin MYSQL),command line)
+export TIPHYS_MYSQL := $(MYSQL)
+endif
 # Only CI retries tests. The retry plugin makes each test in a worker wait 40 ms for the main process.
 PYTEST := pytest -p no:rerunfailures
 # In CI, pytest has a time limit. It gets SIGTERM first, so that fixtures can stop their processes. One failed test per
@@ -41,7 +45,7 @@ $(VENV)/.ready: requirements.lock requirements-uv.lock pyproject.toml
 	@$(BIN)/uv pip install --quiet --python $(BIN)/python --no-deps --no-build-isolation -e .
 	@touch $@
 
-demo: setup ## Crash a primary and measure the failover (KEEP=1 keeps the platform)
+demo: setup ## Crash a primary and measure the failover (KEEP=1 keeps the platform, MYSQL=8.4 selects that server)
 	@tiphys demo $(if $(KEEP),--keep)
 
 cluster: setup ## Create a kind cluster with Argo and MySQL Operator
@@ -57,7 +61,7 @@ mysql: setup
 	@python -m tiphys.local.mysql.packages
 
 # The unit tests run in one process next to the other tests, because each additional process collects them again.
-test: setup ## All tests except those marked soak (TIPHYS_PARTIAL=1 accepts missing programs)
+test: setup ## All tests except those marked soak (MYSQL=8.4 selects that server, TIPHYS_PARTIAL=1 accepts missing programs)
 	@rm -f $(SKIPS)
 	@export TIPHYS_SKIPS=$(SKIPS); \
 	$(MAKE) --no-print-directory -j2 unit process-suites UNIT_PARALLEL= UNIT_OUTPUT='$$(call prefixed,unit)'; \

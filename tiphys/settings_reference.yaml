@@ -178,6 +178,7 @@
     KUBECONFIG: The Kubernetes cluster to use. Without it or `--kubeconfig`, `tiphys` uses the local platform.
     TIPHYS_HOME: The state of the local platform. The default is `~/.local/share/tiphys`.
     TIPHYS_CACHE: Downloaded and built programs. The default is `~/.cache/tiphys`.
+    TIPHYS_MYSQL: The default MySQL release series of the local platform, `8.4` or `9.7`. It is read by `tiphys up`.
     TIPHYS_MYSQL_VERSIONS: Unpacked MySQL versions for the local platform. The default is `mysql-versions` in the cache.
     TIPHYS_BACKUP_KEY: The backup key. Without it, `tiphys binlogs` reads the Secret.
     TIPHYS_BACKUP_KEYS_PREVIOUS: Earlier backup keys, separated by spaces.

@@ -1,4 +1,4 @@
-"""Describe a MySQL installation, either found on PATH or unpacked from Debian packages."""
+"""Describe a MySQL installation, either found on PATH or unpacked into a directory."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ class MySQL:
 
     Attributes:
         version: Server version, such as ``9.7.4``.
-        origin: ``path`` (programs on PATH), ``debian`` (unpacked packages) or ``versions`` (a binary distribution).
+        origin: ``path`` (programs on PATH), ``debian`` or ``conda-forge`` (unpacked packages), or ``versions`` (a
+            binary distribution).
         basedir: Value for mysqld's ``--basedir`` option.
         share_dir: Directory of the server's messages and character sets (``--lc-messages-dir``).
         router_plugin_dir: Value for Router's ``plugin_folder`` option, or None if Router's default is correct.
@@ -57,6 +58,10 @@ class MySQL:
                 return [*self.launcher, str(folder / program), *args]
         folders = ", ".join(map(str, self.programs))
         raise MySQLUnavailable(f"{program} was not found in MySQL {self.version} ({self.origin}); searched {folders}")
+
+    @property
+    def has_router(self) -> bool:
+        return any(os.access(folder / "mysqlrouter", os.X_OK) for folder in self.programs)
 
     @property
     def server_options(self) -> list[str]:
@@ -143,6 +148,20 @@ def _server_variables(server: str) -> dict[str, str]:
     table = completed.stdout.partition("\n----")[2]
     rows = (line.split(maxsplit=1) for line in table.splitlines())
     return {row[0]: row[1].strip() for row in rows if len(row) == 2}
+
+
+def distribution(root: Path, origin: str) -> MySQL:
+    """Return the MySQL installation in `root`, a binary distribution or conda prefix named after its version."""
+    conda_share = root / "share/mysql"
+    return MySQL(
+        version=root.name,
+        origin=origin,
+        basedir=root,
+        plugin_dir=root / "lib/plugin",
+        share_dir=conda_share if conda_share.is_dir() else root / "share",
+        router_plugin_dir=None,
+        programs=(root / "bin", root / "sbin"),
+    )
 
 
 def unpacked(root: Path, version: str) -> MySQL:

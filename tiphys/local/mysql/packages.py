@@ -3,6 +3,9 @@
 The packages come from the Debian suite that has the current MySQL LTS release. They are unpacked into the user's cache
 and run with their own dynamic loader, so they work on older systems and need neither root nor Docker. ``python -m
 tiphys.local.mysql.packages`` downloads anything missing and prints the installation in use.
+
+With ``TIPHYS_MYSQL=8.4``, the server and the clients are conda-forge's 8.4 build instead. The default installation is
+still needed for its Router.
 """
 
 from __future__ import annotations
@@ -18,13 +21,24 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
-from tiphys.local.mysql import debian_packages
-from tiphys.local.mysql.installation import OLDEST, MySQL, MySQLUnavailable, on_path, parse_version, unpacked
+from tiphys.local.mysql import conda_packages, debian_packages
+from tiphys.local.mysql.installation import (
+    OLDEST,
+    MySQL,
+    MySQLUnavailable,
+    distribution,
+    on_path,
+    parse_version,
+    unpacked,
+)
 from tiphys.local.process.files import locked
 from tiphys.local.process.progress import Report, shown, silent
 from tiphys.local.process.settings import cache_folder
 
 PACKAGES = ["mysql-server-core", "mysql-client-core", "mysql-router"]
+
+SERIES = "TIPHYS_MYSQL"
+"""Environment variable that selects the release series to use, such as 8.4."""
 
 __all__ = [
     "MySQL",
@@ -70,34 +84,81 @@ def _find_cached(_path: str, _cache: str) -> MySQL:
             raise MySQLUnavailable(f"{path_reason}; {cache_reason}") from None
 
 
+def _default() -> MySQL:
+    return _find_cached(os.environ.get("PATH", ""), str(cache_folder()))
+
+
+def _is_selected(version: str) -> bool:
+    series = os.environ.get(SERIES)
+    return not series or f"{version}.".startswith(f"{series}.")
+
+
+def provided() -> list[MySQL]:
+    """Return the default installation and, if it was downloaded, conda-forge's. The selected series comes first.
+
+    Raises:
+        MySQLUnavailable: The default installation is missing.
+    """
+    found = [_default()]
+    if conda_packages.root().is_dir():
+        found.append(distribution(conda_packages.root(), "conda-forge"))
+    return sorted(found, key=lambda mysql: not _is_selected(mysql.version))
+
+
 def find() -> MySQL:
-    """Return the MySQL installation to use without downloading anything. The result is cached per process.
+    """Return the MySQL installation to use without downloading anything.
 
     Raises:
         MySQLUnavailable: MySQL is not installed yet. Call `ensure` to download it.
     """
-    return _find_cached(os.environ.get("PATH", ""), str(cache_folder()))
+    mysql = provided()[0]
+    if not _is_selected(mysql.version):
+        raise MySQLUnavailable(
+            f"{SERIES} is {os.environ[SERIES]}, but that release series is not installed. Unset it to use "
+            f"{mysql.version}, or run `{SERIES}=8.4 python -m tiphys.local.mysql.packages` to download 8.4"
+        )
+    return mysql
 
 
 def ensure(progress: Report = silent) -> MySQL:
-    """Return the MySQL installation to use, downloading Debian packages into the cache if there is none.
+    """Return the MySQL installation to use, downloading packages into the cache if there is none.
 
     Raises:
         MySQLUnavailable: MySQL is not installed and could not be downloaded.
     """
+    default = _ensure_default(progress)
+    if not _is_selected(default.version) and _is_selected(conda_packages.VERSION):
+        _ensure_conda(progress)
+    return find()
+
+
+def _ensure_conda(progress: Report) -> None:
+    with locked(cache_folder() / "mysql-conda.lock"):
+        if conda_packages.root().is_dir():
+            return
+        try:
+            conda_packages.download(progress)
+        except (debian_packages.DownloadFailed, OSError) as error:
+            raise MySQLUnavailable(
+                f"MySQL {conda_packages.VERSION} could not be downloaded: {error}. Try again, or install mysqld and "
+                "mysqlrouter of that release series on PATH."
+            ) from error
+
+
+def _ensure_default(progress: Report) -> MySQL:
     try:
-        return find()
+        return _default()
     except MySQLUnavailable as error:
         reason = str(error)
     progress("waiting for another download", None)
     with locked(cache_folder() / "mysql.lock"):
         try:
-            return find()  # Another process may have finished the download while this process waited for the lock.
+            return _default()  # Another process may have finished the download while this one waited for the lock.
         except MySQLUnavailable:
             pass
         try:
             _fetch(progress)
-            return find()
+            return _default()
         except (debian_packages.DownloadFailed, subprocess.CalledProcessError) as error:
             raise MySQLUnavailable(
                 f"MySQL {'.'.join(map(str, OLDEST))} or later was not found: {reason}. Downloading the Debian "

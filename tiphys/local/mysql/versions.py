@@ -4,7 +4,8 @@
 
 If the tag's exact version is installed, it is used. Otherwise the newest installed release of the same series is used,
 because patch releases share a data format, and an Event on the pod records the substitution. If the series is not
-installed, the image is treated as missing from the registry.
+installed, the image is treated as missing from the registry. If the installation has no Router, the newest installed
+Router is used, and an Event records that too.
 """
 
 from __future__ import annotations
@@ -15,8 +16,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tiphys.local.mysql.installation import MySQL, MySQLUnavailable, unpacked
-from tiphys.local.mysql.packages import find
+from tiphys.local.innodbcluster.names import ROUTER_IMAGE
+from tiphys.local.mysql import conda_packages
+from tiphys.local.mysql.installation import MySQL, MySQLUnavailable, distribution, unpacked
+from tiphys.local.mysql.packages import SERIES, provided
 from tiphys.local.process.settings import cache_folder
 
 TESTED = "9.7.4"
@@ -51,7 +54,7 @@ def installed() -> list[MySQL]:
     """
     reason, found = "", []
     try:
-        found = [find()]
+        found = provided()
     except MySQLUnavailable as error:
         reason = str(error)
     roots = sorted(folder().iterdir()) if folder().is_dir() else []
@@ -76,15 +79,7 @@ def described(root: Path) -> MySQL:
         raise MySQLUnavailable(
             f"{root} contains neither usr/sbin/mysqld nor bin/mysqld. Unpack MySQL {root.name} into that directory"
         )
-    return MySQL(
-        version=root.name,
-        origin="versions",
-        basedir=root,
-        plugin_dir=root / "lib/plugin",
-        share_dir=root / "share",
-        router_plugin_dir=None,
-        programs=(root / "bin", root / "sbin"),
-    )
+    return distribution(root, "versions")
 
 
 def choose(image: str, available: Sequence[MySQL]) -> Choice:
@@ -109,10 +104,33 @@ def choose(image: str, available: Sequence[MySQL]) -> Choice:
         raise MySQLUnavailable(
             f"image {image} is not available: the tag must be a full version number (installed: {versions})"
         )
+    remedy = f"To use {tag}, unpack it into {folder() / tag}"
+    if requested[:2] == _version_tuple(conda_packages.VERSION)[:2]:
+        remedy += f", or download {conda_packages.VERSION} with `{SERIES}=8.4 python -m tiphys.local.mysql.packages`"
     raise MySQLUnavailable(
         f"image {image} is not available: no release of MySQL {requested[0]}.{requested[1]} is installed "
-        f"(installed: {versions}). To use {tag}, unpack it into {folder() / tag}"
+        f"(installed: {versions}). {remedy}"
     )
+
+
+def choose_router(image: str, available: Sequence[MySQL]) -> Choice:
+    """Select the installation to run for a Router image. A Router also works with servers of older releases.
+
+    Raises:
+        MySQLUnavailable: The tag's series is not installed, or no Router of that or a later release is.
+    """
+    chosen = choose(image, available)
+    if chosen.mysql.has_router:
+        return chosen
+    version = chosen.mysql.version
+    routers = [mysql for mysql in available if mysql.has_router]
+    newest = max(routers, key=lambda candidate: _version_tuple(candidate.version), default=None)
+    if newest is None or _version_tuple(newest.version) < _version_tuple(version):
+        raise MySQLUnavailable(
+            f"image {image} is not available: no MySQL Router {version} or later is installed. "
+            f"Unpack one into {chosen.mysql.basedir}"
+        )
+    return Choice(newest, f"MySQL {version} is installed without Router; running Router {newest.version} instead")
 
 
 def resolve(image: str) -> Choice:
@@ -121,7 +139,8 @@ def resolve(image: str) -> Choice:
     Raises:
         MySQLUnavailable: No installed version matches the image.
     """
-    return choose(image, installed())
+    is_router = image.startswith(f"{ROUTER_IMAGE}:")
+    return choose_router(image, installed()) if is_router else choose(image, installed())
 
 
 def default_version() -> str:

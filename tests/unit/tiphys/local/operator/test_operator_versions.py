@@ -50,7 +50,7 @@ def test_a_version_put_into_the_folder_is_found(tmp_path: Path, monkeypatch: pyt
     (tmp_path / "9.9.1/bin").mkdir(parents=True)
     (tmp_path / "9.9.1/bin/mysqld").write_text("")
     (tmp_path / "notes").mkdir()
-    assert [mysql.version for mysql in installed()] == [found.version, "9.9.1"]
+    assert [mysql.version for mysql in installed()] == [*(each.version for each in mysql_packages.provided()), "9.9.1"]
     assert default_version() == found.version
     (tmp_path / "9.9.2").mkdir()
     with pytest.raises(MySQLUnavailable, match=r"9\.9\.2 contains neither usr/sbin/mysqld"):
