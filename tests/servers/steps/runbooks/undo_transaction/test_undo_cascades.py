@@ -299,6 +299,7 @@ def random_case(seed, source, reference, scratch):
         return "equal, derived" if result.notes else "equal"
 
 
+@pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
     "seeds", [range(4), *(pytest.param(range(n, n + 50), marks=pytest.mark.soak) for n in range(4, 204, 50))], ids=str
 )

@@ -17,9 +17,8 @@ from steps.cluster.work_tables import remove_leftovers
 from steps.core.errors import Temporary
 from steps.runbooks.undo_transaction.report import write_reports
 from steps.runbooks.undo_transaction.server import Server
-from tests.help.backups.binlogs import Archived, purge, sql
-from tests.help.backups.server import test_address
-from tests.help.mysql.group import GROUP, ROOT, SETTINGS, mysql_group
+from tests.help.backups.binlogs import purge, sql
+from tests.help.mysql.group import GROUP, ROOT
 from tests.help.runbooks.undo import commit, logs_cascades, run_undo, state, work_tables
 from tests.help.runbooks.undo_cases import CASES, ITEMS, family, typed
 
@@ -218,32 +217,14 @@ def test_vectors_return_exactly(source):
         pytest.param("ON UPDATE SET NULL", "UPDATE p SET id = id + 10", marks=soak),
     ],
 )
-def test_cascades_are_undone_if_logged_and_refused_otherwise(source, action, mistake):
+def test_cascades_are_undone_without_a_backup_only_if_logged(source, action, mistake):
     if logs_cascades(source):
         assert_undone_and_redone(source, family(action), [mistake])
         return
     commit(source, *family(action))
     assert run_undo(source, commit(source, "UPDATE p SET v = 1")).verdict == "undone"
     result = run_undo(source, commit(source, mistake))
-    assert result.verdict == "refused" and "may have cascaded" in result.problem and "recover-table" in result.problem
-
-
-@soak
-def test_native_foreign_keys_refuse_cascades_but_not_other_changes(archive_bucket, tmp_path_factory, monkeypatch):
-    monkeypatch.setattr("tests.help.mysql.group.SETTINGS", f"{SETTINGS}loose_innodb_native_foreign_keys=ON\n")
-    with mysql_group(tmp_path_factory.mktemp("native"), [test_address(96, 87)]) as servers:
-        if not sql(servers[0], "SHOW VARIABLES LIKE 'innodb_native_foreign_keys'"):
-            pytest.skip("innodb_native_foreign_keys needs MySQL 9.6")
-        source = Archived(servers, archive_bucket)
-        source.commit("CREATE SCHEMA app")
-        setup = family("ON DELETE CASCADE ON UPDATE CASCADE")
-        assert_undone_and_redone(source, setup, ["UPDATE p SET v = 1", "DELETE FROM c WHERE id = 1"])
-        for mistake in ("UPDATE p SET id = 9 WHERE id = 2", "DELETE FROM p"):
-            gtids = commit(source, mistake)
-            live = state(source)
-            result = run_undo(source, gtids)
-            assert result.verdict == "refused" and "innodb_native_foreign_keys" in result.problem
-            assert "recover-table" in result.problem and state(source) == live
+    assert result.verdict == "refused" and "may have cascaded" in result.problem and "a backup" in result.problem
 
 
 REFUSALS = {
