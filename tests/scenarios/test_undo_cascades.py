@@ -14,6 +14,7 @@ from steps.backups.scratch.cluster import scratch_name
 from steps.clients.mysql.connection import query
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL
+from tests.help.backups.keys import new_key
 from tests.scenarios.platform_run import UNSYNCED, wait_for
 from tests.scenarios.run_steps import step_of
 from tests.scenarios.shop_writers import connect
@@ -59,8 +60,13 @@ def orders(shop):
 
 def assert_nothing_is_left(platform, cluster):
     kube = platform.kube
-    for resource in ("innodbclusters", "persistentvolumeclaims", "secrets"):
-        assert not [each for each in kube.all(resource) if f"verify-{cluster}" in each["metadata"]["name"]]
+
+    def names():
+        resources = ("innodbclusters", "persistentvolumeclaims", "secrets")
+        return " ".join(each["metadata"]["name"] for resource in resources for each in kube.all(resource))
+
+    # A deleted claim exists until Kubernetes has removed its finalizer.
+    wait_for(lambda: f"verify-{cluster}" not in names(), "the scratch cluster's objects to disappear", 30)
     assert not journal.entries(kube) and not cluster_lock.read(kube.cluster(cluster))
 
 
@@ -101,15 +107,18 @@ def test_printed_commands_undo_a_cascade_with_and_without_a_backup(platform, clu
 
 @pytest.mark.soak
 @pytest.mark.timeout(1800)
-def test_physical_backup_with_an_approval_and_a_killed_step(platform, cluster, shop):
+def test_physical_backup_with_an_approval_and_a_killed_step(platform, cluster, shop, request):
     kube = platform.kube
+    secret = {"metadata": {"name": "tiphys-backup-key"}, "stringData": {"key": new_key()}}
+    kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", **secret})
+    request.addfinalizer(lambda: kube.delete("secrets", "tiphys-backup-key"))
     backup = platform.succeeds("backup", cluster=cluster, method="physical").outputs["backup"]
     query(shop, "INSERT INTO shop.orders VALUES (4, 2, 'private')")
-    request = {"cluster": cluster, "gtid": delete_customer(shop, 2), "dry_run": "false"}
+    gtid = delete_customer(shop, 2)
     kube.patch("innodbclusters", cluster, {"metadata": {"labels": {ENVIRONMENT_LABEL: "production"}}})
-    run = platform.submit("undo-transaction", **request)
+    run = platform.submit("undo-transaction", cluster=cluster, gtid=gtid, dry_run="false")
     wait_for(lambda: '"type": "Suspend"' in json.dumps(kube.get("workflows", run)), "the approval form", 600)
-    assert "shop.orders: insert 2" in json.dumps(kube.get("workflows", run)["status"])
+    assert "shop.orders: insert 2" in platform.tiphys("wait", run, "--timeout", "1").stderr
     assert_nothing_is_left(platform, cluster)
     assert platform.tiphys("resume", run, "-p", "approve=YES").returncode == 0
     wait_for(lambda: kube.find_cluster(scratch_name(cluster, run)), "the second scratch cluster")

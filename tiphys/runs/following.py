@@ -148,6 +148,8 @@ class LiveTree:
         # Leave room for the ^C that Ctrl-C prints. Otherwise the line wraps and is never erased.
         width = self._console.width - len("^C") - 1
         lines = {key: message.text for key, message in step_messages.latest.items()}
+        for notice in step_messages.new_notices():
+            self._console.print(Text(notice))
         self._live.update(Constrain(tree(workflow, lines, width, step_messages.errors), width))
 
     def close(self) -> None:
@@ -221,6 +223,8 @@ class ChangeLines:
         for row in all_steps:
             if message := step_messages.latest.get(row.id):
                 self._print_message(row, message)
+        for notice in step_messages.new_notices():
+            print(notice, file=sys.stderr, flush=True)
 
     def close(self) -> None:
         """Do nothing. Printed lines need no cleanup."""

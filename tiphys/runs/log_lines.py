@@ -74,6 +74,11 @@ def newest(lines: Iterable[str]) -> StepMessage | None:
     return StepMessage("", readable(step_lines[-1]))
 
 
+def warnings_in(lines: Iterable[str]) -> list[str]:
+    """Return the messages of the warnings that a step has addressed to the user."""
+    return [str(fields.get("message")) for fields in map(_fields, lines) if fields.get("event") == "warning-given"]
+
+
 def readable(line: str) -> str:
     """Format a JSON log line as time, level (unless info), event and fields. Other lines are returned unchanged."""
     fields = _fields(line)

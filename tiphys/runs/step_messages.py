@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import time
 from dataclasses import dataclass, field
+from textwrap import fill
 
 from urllib3.exceptions import HTTPError
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import backoff_reason
+from steps.core.report.text import WIDTH
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import ToolError, Unreachable
-from tiphys.runs.log_lines import StepMessage, error_in, newest
-from tiphys.runs.nodes import Row, rows
+from tiphys.runs.log_lines import StepMessage, error_in, newest, warnings_in
+from tiphys.runs.nodes import Row, outputs_of, rows, waits_for
 
 ASK_SECONDS = 2.0
 """Minimum interval between two reads of the same pod's log or status."""
@@ -21,6 +23,8 @@ LAST_LINES = 100
 
 The number is large because Argo's executor appends one line per step output after the step's error message.
 """
+RECENT_LINES = 30
+"""Number of lines to read from the end of a running step's log."""
 UNINFORMATIVE = ("", "PodInitializing")
 """Argo's generic messages for a starting pod. Argo keeps showing them even if the first container cannot start."""
 
@@ -37,6 +41,7 @@ class StepMessages:
     cluster: Cluster
     latest: dict[str, StepMessage] = field(default_factory=dict)
     errors: dict[str, str] = field(default_factory=dict)
+    _notices: dict[str, bool] = field(default_factory=dict, init=False)
     _ended: set[str] = field(default_factory=set, init=False)
     _last_read: dict[str, float] = field(default_factory=dict, init=False)
 
@@ -55,10 +60,22 @@ class StepMessages:
                 self.errors[key] = "" if row.is_external else error_in(self._log(row, LAST_LINES))
             elif row.phase == "Running" and self._is_due(key):
                 self.errors.pop(key, None)
-                if message := newest(self._log(row, 5)):
+                lines = self._log(row, RECENT_LINES)
+                if message := newest(lines):
                     self.latest[key] = message
+                for warning in warnings_in(lines):
+                    self._notices.setdefault(fill(f"Warning: {warning}", WIDTH, break_long_words=False), False)
             elif row.phase == "Pending" and row.message in UNINFORMATIVE and self._is_due(key):
                 self.errors[key] = self._start_problem(row)
+        outputs = outputs_of(workflow)
+        if waits_for(workflow) and (plan := outputs.get("plan") or outputs.get("summary")):
+            self._notices.setdefault(plan, False)
+
+    def new_notices(self) -> list[str]:
+        """Return the warnings of running steps, and the plan that waits for an approval. Each is returned only once."""
+        notices = [text for text, is_returned in self._notices.items() if not is_returned]
+        self._notices = dict.fromkeys(self._notices, True)
+        return notices
 
     def _is_due(self, key: str) -> bool:
         now = time.monotonic()

@@ -114,3 +114,20 @@ def test_run_that_was_terminated_in_a_queue_has_failed_although_argo_3_7_reports
     run["spec"]["shutdown"] = "Terminate"
     run["status"]["nodes"] = {"wf": node("wf", "Retry", "Stopped with strategy 'Terminate'", phase=root)}
     assert phase_of(run) == Run(run).phase == root
+
+
+def test_warnings_and_the_plan_of_an_approval_are_printed_once(capsys):
+    log = ['{"event": "warning-given", "message": "Mind [this]."}', '{"event": "step-started"}']
+    messages, display = StepMessages(SimpleNamespace(pod_log=lambda pod, tail: log)), ChangeLines()
+    run = workflow("wf", "Running")
+    run["status"]["outputs"] = {"parameters": [{"name": "summary", "value": "This would restart demo-1."}]}
+
+    def printed(kind):
+        run["status"]["nodes"] = {"wf": node("wf", kind, "", phase="Running")}
+        for _ in range(2):
+            messages.poll(run)
+            display.show(run, messages)
+        text = capsys.readouterr().err
+        return text.count("Warning: Mind [this].\n"), text.count("This would restart demo-1.\n")
+
+    assert [printed("Pod"), printed("Suspend")] == [(1, 0), (0, 1)]

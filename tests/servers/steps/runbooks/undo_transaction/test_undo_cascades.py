@@ -15,11 +15,13 @@ import pytest
 from steps.backups.binlogs.replay import member_pieces
 from steps.clients.mysql.connection import query
 from tests.help.backups.binlogs import Archived, plain_session, purge, sql
-from tests.help.backups.server import as_new, test_address
+from tests.help.backups.server import test_address
 from tests.help.mysql import group
+from tests.help.mysql.group import as_new
 from tests.help.mysql.random_families import random_family
 from tests.help.runbooks.undo import commit, run_undo, state
 from tests.help.runbooks.undo_cases import family
+from tests.help.server_fixtures import new_bucket
 
 SHOP = (
     "CREATE TABLE regions (id INT PRIMARY KEY)",
@@ -303,10 +305,10 @@ def random_case(seed, source, reference, scratch):
 @pytest.mark.parametrize(
     "seeds", [range(4), *(pytest.param(range(n, n + 50), marks=pytest.mark.soak) for n in range(4, 204, 50))], ids=str
 )
-def test_random_transactions_are_undone_or_refused(native_server, server, second_server, archive_bucket, seeds):
+def test_random_transactions_are_undone_or_refused(native_server, server, second_server, archive_client, seeds):
     outcomes = Counter()
     for seed in seeds:
         as_new(server)
-        outcomes[random_case(seed, new_source(native_server, archive_bucket), server, second_server)] += 1
+        outcomes[random_case(seed, new_source(native_server, new_bucket(archive_client)), server, second_server)] += 1
     print(f"Outcomes of {seeds}: {dict(outcomes)}")
     assert outcomes["equal, derived"]
