@@ -28,6 +28,7 @@ from steps.backups.loading.temporary_settings import typed
 from steps.backups.physical.seeding.baseline import continuing, read_baseline
 from steps.backups.recovery.replay_settings import relaxed_values, source_values
 from steps.backups.recovery.run import SETTINGS
+from steps.backups.scratch.cluster import stop_events
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
@@ -45,6 +46,10 @@ from steps.runbooks.undo_transaction.table_diff import TableCopy
 
 IDLE_SECONDS = 7 * 86400
 """`wait_timeout` on the scratch server, where the session is idle during each part of the replay."""
+_SETTINGS = {
+    "replica_parallel_workers": SETTINGS["replica_parallel_workers"],
+    "group_replication_transaction_size_limit": 0,
+}
 
 
 class Derivation:
@@ -102,9 +107,8 @@ class Derivation:
             _require_exact(script)
             target = scratch.restore(plan.backup, narrowed(dump, plan.only))
         with target.session() as connection:
-            settings = {**SETTINGS, **source_values(connection, dump), **relaxed_values(target)}
-            settings["group_replication_transaction_size_limit"] = 0
-            del settings["event_scheduler"]  # It is already off, or disabled.
+            stop_events(connection)
+            settings = {**_SETTINGS, **source_values(connection, dump), **relaxed_values(target)}
             for name, value in settings.items():
                 query(connection, f"SET GLOBAL {name} = %s", [typed(value)])
         return target, plan, script
@@ -152,6 +156,8 @@ class Derivation:
 def _copy_tables(server: Server, names: Collection[Name]) -> list[TableCopy]:
     """Copy the tables that exist. A table that was created after the transaction has not lost any rows."""
     definitions = [definition for name in sorted(names) if (definition := read_definition(server, name))]
+    if keyless := [str(definition.name) for definition in definitions if definition.key is None]:
+        raise CannotDerive(f"rows cannot be compared without a primary key in {join_names(keyless)}")
     return [TableCopy(server, definition, number) for number, definition in enumerate(definitions)]
 
 

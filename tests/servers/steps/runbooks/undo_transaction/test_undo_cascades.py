@@ -177,6 +177,23 @@ def test_refusals_after_a_cascade_changed_primary_keys(shop, undo, later, option
     assert result.verdict == "refused" and problem in result.problem and state(shop) == live
 
 
+def test_child_table_without_a_primary_key_is_refused(shop, undo):
+    commit(shop, "CREATE TABLE notes (id INT, FOREIGN KEY (id) REFERENCES customers (id) ON DELETE CASCADE)")
+    assert "without a primary key in app.notes" in undo(commit(shop, DELETE)).problem
+
+
+def test_update_cascades_from_a_table_whose_own_parent_has_no_action(source, undo):
+    commit(
+        source,
+        *family(),
+        "CREATE TABLE g (id INT PRIMARY KEY, c INT, FOREIGN KEY (c) REFERENCES c (id) ON UPDATE CASCADE)",
+        "INSERT INTO g VALUES (1, 1)",
+    )
+    source.back_up()
+    assert_undone(source, undo, "UPDATE c SET id = 9 WHERE id = 1")
+    assert source.loaded == ["app.c", "app.g", "app.p"]
+
+
 def test_xa_transaction_is_refused(shop, undo):
     gtids = commit(shop, "XA START 'x'", DELETE, "XA END 'x'", "XA PREPARE 'x'", "XA COMMIT 'x'")
     assert "the XA transaction" in undo(gtids).problem
