@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Callable, Generator, Iterator
 from typing import Any, Protocol
 
-from mysql.connector import DatabaseError, InterfaceError, OperationalError, cursor
+from mysql.connector import DatabaseError, InterfaceError, OperationalError, ProgrammingError, cursor, errorcode
 from mysql.connector import Error as MySQLError
 from mysql.connector.connection import MySQLConnection
 from mysql.connector.constants import ClientFlag, ServerCmd
@@ -129,7 +129,17 @@ class Connection(MySQLConnection):
 
     def __init__(self, *, trust: Trust | None = None, is_router: bool = False, **options: Any) -> None:
         self._trust, self._is_router = trust, is_router
-        super().__init__(**options)
+        try:
+            super().__init__(**options)
+        except DatabaseError as error:
+            if error.errno != errorcode.ER_PLUGIN_IS_NOT_LOADED:
+                raise
+            # The server picks a plugin at random for an unknown account, and MySQL 8.4 may pick a disabled one.
+            raise ProgrammingError(
+                f"Access denied for user {self._user!r}, which does not exist or has a disabled authentication plugin "
+                f"({error.msg})",
+                errno=errorcode.ER_ACCESS_DENIED_ERROR,
+            ) from error
 
     def _add_default_conn_attrs(self) -> None:
         """Add the driver's connection attributes, except for those that a DBA is least likely to need.

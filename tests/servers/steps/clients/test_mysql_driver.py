@@ -2,7 +2,10 @@
 
 import socket
 
-from steps.clients.mysql.connection import SERVER_PORT, WORKFLOW_ATTRIBUTE, query, session
+import mysql.connector
+import pytest
+
+from steps.clients.mysql.connection import SERVER_PORT, WORKFLOW_ATTRIBUTE, Credentials, connect, query, session
 from tests.help.mysql.group import ROOT
 
 
@@ -18,3 +21,11 @@ def test_login_works_with_the_longest_names_of_a_pod_and_a_workflow(server, monk
             )
         )
     assert (attributes["_source_host"], attributes[WORKFLOW_ATTRIBUTE]) == ("p" * 64, "w" * 63)
+
+
+def test_every_unknown_account_is_denied_access(server):
+    """The server picks an authentication plugin for each unknown account. MySQL 8.4 may pick a disabled one."""
+    for number in range(30):
+        with pytest.raises(mysql.connector.Error, match=f"Access denied for user 'unknown{number}'") as caught:
+            connect(server.address, SERVER_PORT, Credentials(f"unknown{number}", "password"))
+        assert caught.value.errno == 1045
