@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import NamedTuple
 
-from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, Connection, Credentials, query, session
+from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, Connection, Credentials, kill_session, query, session
 from steps.cluster.operator.accounts import is_internal
 from steps.cluster.primary_change import is_primary_lost, is_switching_over
 from steps.core.errors import StepError, Temporary
@@ -118,7 +118,7 @@ def watch_snapshot(
                 reasons.append(reason)
                 for holder in holders:
                     with suppress(mysql.connector.DatabaseError):  # The session may have ended already.
-                        query(connection, f"KILL {holder:d}")
+                        kill_session(connection, holder)
                 return
 
     def run(stopped: threading.Event) -> None:

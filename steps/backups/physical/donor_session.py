@@ -10,7 +10,7 @@ session is abandoned if only `CLONE_LOCK` is held.
 
 from __future__ import annotations
 
-from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.connection import Connection, kill_session, query
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.polling import poll
@@ -55,7 +55,7 @@ def end_session(connection: Connection, session_id: int, what: str) -> None:
     # Unless it is killed, a connection that is blocked in a write stays open until `net_write_timeout` expires.
     for (victim,) in [(session_id,), *query(connection, _HELPERS)]:
         try:
-            query(connection, f"KILL {victim:d}")
+            kill_session(connection, victim)
         except mysql.connector.Error as error:
             if error.errno != _NO_SUCH_THREAD:
                 raise

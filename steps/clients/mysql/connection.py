@@ -193,6 +193,16 @@ def query(connection: Connection, sql: str, parameters: Sequence[Any] = ()) -> l
         cursor.close()
 
 
+def kill_session(connection: Connection, session_id: int) -> None:
+    """End another session, even on a new primary that holds statements until it has applied its backlog.
+
+    MySQL 8.0 also holds KILL, which would then never end a session that blocks that backlog. `connection` keeps the
+    consistency level EVENTUAL.
+    """
+    query(connection, "SET SESSION group_replication_consistency = 'EVENTUAL'")
+    query(connection, f"KILL {session_id:d}")
+
+
 QUOTED_NAME = r"`(?:[^`]|``)*`"
 """Regular expression for an identifier in backticks."""
 

@@ -31,7 +31,7 @@ from tests.help.backups.physical import KEY, at_stage
 from tests.help.backups.recovery import empty
 from tests.help.backups.server import unique_cluster
 from tests.help.local.platform import own_subnet
-from tests.help.mysql.group import ROOT, THREE, mysql_group
+from tests.help.mysql.group import ROOT, THREE, Server, mysql_group
 from tests.help.waiting import eventually
 
 PRIMARY, SOURCE, OTHER = THREE
@@ -301,8 +301,14 @@ def test_operator_dump_delays_ddl_on_the_primary_and_yields_to_a_runbook(shop, m
             check()
 
 
+def leave_group(server):
+    """Cause an election without a time in which the primary is unreachable. The new primary then holds statements."""
+    sql(server.address, "STOP GROUP_REPLICATION")
+
+
 @pytest.mark.soak
-def test_source_with_a_blocked_applier_replaces_a_killed_primary(backup, tmp_path, monkeypatch):
+@pytest.mark.parametrize("lose", [Server.kill, leave_group])
+def test_source_with_a_blocked_applier_replaces_a_lost_primary(backup, tmp_path, monkeypatch, lose):
     monkeypatch.setattr(watchdog, "BLOCKED_SECONDS", 600)
     primary, source, _ = addresses = [f"{own_subnet(98)}.{number}" for number in (21, 22, 23)]
     with mysql_group(tmp_path, addresses) as servers:
@@ -312,7 +318,7 @@ def test_source_with_a_blocked_applier_replaces_a_killed_primary(backup, tmp_pat
         with backup.running(addresses=addresses):
             sql(primary, "ALTER TABLE shop.big ADD COLUMN late INT")
             eventually(lambda: sql(source, WAITING), "the applier to wait")
-            servers[0].kill()
+            lose(servers[0])
             eventually(lambda: sql(source, "SELECT @@super_read_only") == [(0,)], "the failover", 120, 0.5)
             sql(source, "UPDATE shop.big SET late = 1")
         with pytest.raises(Temporary):
@@ -365,7 +371,8 @@ def test_switchover_does_not_wait_for_a_physical_backup_of_the_primary(cloning_g
 
 
 @pytest.mark.soak
-def test_physical_backup_releases_a_blocked_applier_if_the_primary_is_killed(cloning_group, bucket, monkeypatch):
+@pytest.mark.parametrize("lose", [Server.kill, leave_group])
+def test_physical_backup_releases_a_blocked_applier_if_the_primary_is_lost(cloning_group, bucket, monkeypatch, lose):
     primary, source, _ = (server.address for server in cloning_group)
     monkeypatch.setattr(monitor, "BLOCKED_SECONDS", 600)
     sql(source, "SET GLOBAL group_replication_member_weight = 90")
@@ -374,7 +381,7 @@ def test_physical_backup_releases_a_blocked_applier_if_the_primary_is_killed(clo
         sql(primary, "ALTER TABLE shop.a ADD INDEX (x)")
         waiting = "SELECT 1 FROM information_schema.processlist WHERE state RLIKE '^(altering table|Waiting for clone)'"
         eventually(lambda: sql(source, waiting), "the applier to wait")
-        cloning_group[0].kill()
+        lose(cloning_group[0])
         eventually(lambda: sql(source, "SELECT @@super_read_only") == [(0,)], "the failover", 120, 0.5)
 
     at_stage(monkeypatch, Stage.PAGE_COPY, fail_over)
