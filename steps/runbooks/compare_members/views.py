@@ -12,13 +12,13 @@ first, which keeps DDL from reaching the appliers.
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
+from steps.backups.binlogs.members import parse_owned
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dumping.snapshot import (
     LOCK_TIMEOUT_SECONDS,
@@ -80,7 +80,7 @@ class Reader:
             if "columns" in result:
                 rows.append(self.connection.get_rows()[0][0][0])
         before, owners, after = rows
-        committing = GtidSet.parse(re.sub(r"#\d+", "", owners))
+        committing = parse_owned(owners)
         if held:
             # The held transaction and those that wait behind it have owners, but cannot commit.
             committing -= GtidSet({held.source: ((held.number, held.number + MAX_WORKERS),)})

@@ -84,7 +84,8 @@ def _wait_for_resize(connection: Connection, pod: str, check: Callable[[], None]
     for _ in poll(RESIZE_SECONDS, interval=0.2):
         check()
         values = dict(query(connection, "SHOW GLOBAL STATUS LIKE 'Innodb\\_buffer\\_pool\\_resize\\_status%'"))
-        status, code = values["Innodb_buffer_pool_resize_status"], values["Innodb_buffer_pool_resize_status_code"]
+        status = values["Innodb_buffer_pool_resize_status"]
+        code = values.get("Innodb_buffer_pool_resize_status_code") or _code_of(status)
         if code in (RESIZE_IDLE, RESIZE_FAILED) and not status.startswith("Requested"):
             return str(status) if code == RESIZE_FAILED else ""
         if status != logged:
@@ -93,6 +94,14 @@ def _wait_for_resize(connection: Connection, pod: str, check: Callable[[], None]
     raise TimedOut(
         f"{pod} did not resize its buffer pool within {RESIZE_SECONDS:.0f} s: {logged} End its long transactions."
     )
+
+
+def _code_of(status: str) -> str | None:
+    """Return the code of a status message, or None during a resize. MySQL before 8.0.31 reports no code."""
+    if status.startswith("Resizing buffer pool failed"):
+        return RESIZE_FAILED
+    is_idle = not status or status.startswith(("Completed resizing", "Size did not change"))
+    return RESIZE_IDLE if is_idle else None
 
 
 def config_with_pool(files: StoredConfig, size: int) -> StoredConfig:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
+from uuid import UUID
 
 import pytest
 
@@ -175,6 +176,15 @@ def test_views_are_equal_under_load(group, compared, kube, monkeypatch, is_exact
     monkeypatch.setattr(views, "has_exact_log_status", lambda version: is_exact)
     with writing(group[0], 2):
         assert [len(sums_in_new_views(kube)) for _ in range(2)] == [1, 1]
+
+
+def test_view_is_rejected_while_transactions_of_two_sources_commit(group, kube, monkeypatch):
+    monkeypatch.setattr(views, "has_exact_log_status", lambda version: False)
+    with ExitStack() as stack:
+        own, *owners = (stack.enter_context(closing(group[0].connect())) for _ in range(3))
+        for owner, letter in zip(owners, "ab", strict=True):
+            query(owner, f"SET gtid_next = '{UUID(letter * 32)}:5'")
+        assert views.Reader(read_topology(kube, "demo").primary, own, 0).begin() is None
 
 
 def test_view_of_a_later_set_is_rejected(group, compared, kube, monkeypatch):

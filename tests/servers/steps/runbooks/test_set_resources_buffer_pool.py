@@ -76,3 +76,14 @@ def test_failure_on_a_secondary_spares_the_primary_and_persists_nothing(kube: Ku
         resize(kube, 256, check=check)
     found = pools(group)
     assert found[0] == (128, []) and not any(persisted for _, persisted in found)
+
+
+def test_resize_is_awaited_without_the_status_code(kube, group, monkeypatch):
+    """MySQL before 8.0.31 has only the text of the status."""
+
+    def without_code(connection, *arguments):
+        return [row for row in query(connection, *arguments) if not str(row[0]).endswith("_status_code")]
+
+    monkeypatch.setattr(buffer_pool, "query", without_code)
+    resize(kube, 384)
+    assert pools(group) == [(384, [384])] * 3
