@@ -70,9 +70,9 @@ test: setup ## All tests except those marked soak (MYSQL=8.4 selects that server
 process-suites: programs
 	@$(MAKE) --no-print-directory -j2 --assume-old programs servers scenarios
 
-# Unit tests are never retried, not even in CI.
+# Unit tests are never retried, not even in CI. They start no server, so they do not wait for the one that MYSQL selects.
 unit: setup ## Quick tests that use no processes or sockets
-	@pytest $(UNIT_PARALLEL) -p no:rerunfailures -m 'not soak' $(ARGS) tests/unit $(UNIT_OUTPUT)
+	@TIPHYS_MYSQL= pytest $(UNIT_PARALLEL) -p no:rerunfailures -m 'not soak' $(ARGS) tests/unit $(UNIT_OUTPUT)
 
 servers: programs ## Tests with real MySQL, S3 and parts of the platform
 	@$(PYTEST) $(PARALLEL) -m 'not soak' $(ARGS) tests/servers

@@ -10,6 +10,7 @@ import mysql.connector
 import pytest
 
 from tests.help import PROJECT
+from tests.help.mysql.features import if_feature
 from tests.help.mysql.server_state import differences, read_state
 from tests.scenarios.platform_run import Platform
 
@@ -73,7 +74,8 @@ def backup(platform: Platform, source: dict[str, Any]) -> str:
 def assert_restored(platform: Platform, source: dict[str, Any], outputs: dict[str, str], cluster: str = COPY) -> None:
     assert (outputs["verdict"], outputs["missing-objects"]) == ("complete", "")
     expected = {key: row for key, row in read_state(**source).items() if key[1:3] != ("store_logs", "audit")}
-    assert {"rows", "histograms", "libraries", "referential_constraints", "user"} <= {key[0] for key in expected}
+    kinds = {"rows", "histograms", "referential_constraints", "user", *if_feature("libraries", "libraries")}
+    assert kinds <= {key[0] for key in expected}
     assert differences(expected, read_state(**login(platform, cluster))) == [
         # This grant is not restored, because its table was dropped.
         "missing: tables_priv reports_app % reports report",

@@ -21,8 +21,38 @@ from steps.runbooks.restore.step import RestoreOutputs, restore_from
 from tests.help import PROJECT
 from tests.help.killing import Killed
 from tests.help.mysql.group import MEMBER, ROOT
+from tiphys.local.mysql import packages
+from tiphys.local.process.files import locked
+from tiphys.local.process.settings import cache_folder
 
-SAMPLE_DUMP = PROJECT / "tests/data" / "mysqlsh-dump"
+RECORDED_DUMP = PROJECT / "tests/data" / "mysqlsh-dump"
+RECORDED_VERSION = "9.7.4-2"
+
+
+def _loadable_dump() -> tuple[Path, str]:
+    """Return the sample dump for the MySQL under test, and the server version that the dump names.
+
+    A restore refuses the dump of a newer series. This one uses no feature that 8.4 lacks, so 8.4 gets a copy that names
+    its own version. The copy is in the cache, because the processes that tests start and kill also read it.
+    """
+    try:
+        version = packages.find().version
+    except packages.MySQLUnavailable:
+        return RECORDED_DUMP, RECORDED_VERSION
+    if not version.startswith("8."):
+        return RECORDED_DUMP, RECORDED_VERSION
+    digest = hashlib.sha256(b"".join(file.read_bytes() for file in sorted(RECORDED_DUMP.iterdir()))).hexdigest()
+    copy = cache_folder() / "sample-dumps" / f"{version}-{digest[:12]}"
+    with locked(copy.with_name("lock")):
+        if not copy.exists():
+            part = shutil.copytree(RECORDED_DUMP, copy.with_name(f"{copy.name}.part"), dirs_exist_ok=True)
+            metadata = part / "@.json"
+            metadata.write_text(metadata.read_text().replace(f'"{RECORDED_VERSION}"', f'"{version}"'))
+            part.rename(copy)
+    return copy, version
+
+
+SAMPLE_DUMP, SAMPLE_VERSION = _loadable_dump()
 SUMS = {
     "shop.customer": 2820272405,
     "shop.orders": 3656933838,
@@ -56,7 +86,7 @@ def with_manifest(folder: Path, **changed: Any) -> None:
         for each in folder.iterdir()
     }
     texts = dict.fromkeys(["cluster", "namespace", "server", "pod", "gtid_executed", "begin", "end"], "x")
-    manifest = Manifest(name="vector", server_version="9.7.4", tables=sizes.table_rows, files=files, **texts)
+    manifest = Manifest(name="vector", server_version=SAMPLE_VERSION, tables=sizes.table_rows, files=files, **texts)
     (folder / "tiphys.json").write_bytes(manifest.dump().replace(b'"format": 1', changed.get("format", b'"format": 1')))
 
 

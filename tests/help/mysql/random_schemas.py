@@ -8,6 +8,7 @@ from __future__ import annotations
 import random
 from collections.abc import Iterator
 
+from tests.help.mysql.features import if_feature
 from tests.help.mysql.server_state import quote
 
 NAMES = (
@@ -79,7 +80,7 @@ class RandomSchema:
         kinds += [
             self.tablespace,
             self.histogram,
-            self.library,
+            *if_feature("libraries", self.library),
             self.views,
             self.new_collation,
             self.partitions_by_date,

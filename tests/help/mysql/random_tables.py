@@ -14,6 +14,8 @@ from typing import Any
 
 from hypothesis import strategies as st
 
+from tests.help.mysql.features import if_feature
+
 LABELS = ["a", "B", "x y", "c''d", r"e\\f", "g\th", "%s", "`", '"', "ü漢", "0", "1", "2", "null", r"\\N", ""]
 SPECIAL_CHARACTERS = [
     "'",
@@ -307,7 +309,7 @@ def kinds(collations: tuple[tuple[str, str], ...]) -> st.SearchStrategy[Kind]:
         temporal(),
         temporal(),
         shape(),
-        vector(),
+        *if_feature("VECTOR", vector()),
     )
 
 

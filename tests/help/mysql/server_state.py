@@ -11,6 +11,8 @@ from typing import Any
 
 import mysql.connector
 
+from tests.help.mysql.features import has_feature
+
 State = dict[tuple[str, ...], dict[str, Any]]
 """Maps each database object, identified as (kind, *name parts), to its attributes."""
 
@@ -75,6 +77,8 @@ def read_state(host: str, user: str, password: str) -> State:
         state: State = {}
         schemas = f"NOT IN ({SYSTEM_SCHEMAS})"
         for kind, (key, ignored) in DICTIONARY.items():
+            if kind == "libraries" and not has_feature("libraries"):
+                continue
             state |= _read(cursor, kind, f"information_schema.{kind}", schemas, key, ignored)
         state |= _read(cursor, "histograms", HISTOGRAMS, schemas, "schema_name table_name column_name", "")
         for kind, (key, ignored) in GRANT_TABLES.items():

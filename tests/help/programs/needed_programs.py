@@ -32,6 +32,8 @@ SKIPS = "TIPHYS_SKIPS"
 """Environment variable that names the file in which all processes of `make test` note what they left out."""
 SKIPPED = "skipped in "
 """The start of a note about a test. The other notes are about programs."""
+MISSING_FEATURE = "needs a feature of MySQL"
+"""The start of the reason for a skip that the MySQL version causes. These skips do not count towards `MOST_SKIPS`."""
 MOST_SKIPS = 20
 """The number of tests that a complete run may skip, for example because the machine has no IPv6."""
 BUILD_SECONDS = 1800.0
@@ -127,11 +129,12 @@ def report() -> int:
     for note in notes:
         if note not in skips:
             print(note)
+    counted = sum(count for note, count in skips.items() if f": {MISSING_FEATURE} " not in note)
     if is_partial():
         print(f"{PARTIAL}=1 accepts a partial run. Skipped tests: {skips.total()}.")
-    elif skips.total() > MOST_SKIPS:
+    elif counted > MOST_SKIPS:
         print(
-            f"{skips.total()} tests were skipped, but a complete run skips at most {MOST_SKIPS}. "
+            f"{counted} tests were skipped, but a complete run skips at most {MOST_SKIPS}. "
             f"Correct the causes above, or set {PARTIAL}=1 to accept a partial run."
         )
         return 1

@@ -12,6 +12,13 @@ from tests.help.programs import needed_programs
 NEEDS_S3 = "def test_it(versitygw): pass"
 PASSES = "def test_it(): pass"
 SKIPS = "import pytest\n@pytest.mark.parametrize('n', range({}))\ndef test_it(n): pytest.skip('no IPv6')"
+NEEDS_VECTOR = """
+import os, types
+from tests.help.mysql import features
+def test_it(monkeypatch):
+    monkeypatch.setattr(features.packages, "ensure", lambda: types.SimpleNamespace(version=os.environ["TIPHYS_MYSQL"]))
+    features.require_feature("VECTOR")
+"""
 BROKEN_GO = 'test "$1" = version && echo go1.99 && exit; echo "the proxy is down"; exit 1'
 WORKING_GO = 'test "$1" = version && echo go1.99 && exit; mkdir "$GOBIN"; cp /bin/true "$GOBIN/versitygw"'
 
@@ -107,6 +114,15 @@ def test_test_fails_until_its_program_is_installed(project):
     project.add_program("go", WORKING_GO)
     assert project.make("programs")[0] == 0
     assert project.run("pytest", "tests/servers")[0] == 0
+
+
+def test_skips_for_a_missing_mysql_feature_are_listed_but_not_counted(project):
+    project.add_program("versitygw", "")
+    project.write_test("unit", SKIPS.format(needed_programs.MOST_SKIPS))
+    project.write_test("scenarios", NEEDS_VECTOR)
+    code, lines = project.make("test", "MYSQL=8.4")
+    assert code == 0, lines
+    assert "   1 skipped in tests/scenarios/test_scenarios.py: needs a feature of MySQL 9.0: VECTOR" in lines
 
 
 def test_skips_of_all_suites_count_toward_the_limit(project):

@@ -28,6 +28,7 @@ from steps.cluster.topology import majority_topology, read_views
 from steps.runbooks.backup.step import back_up
 from tests.help.backups.sample_dump import SAMPLE_DUMP
 from tests.help.backups.server import unique_cluster
+from tests.help.mysql.features import without_vectors
 from tests.help.mysql.group import MEMBER, ROOT, Server
 
 SUMS = {"customer": 2820272405, "orders": 3656933838, "log_unique": 2899731556, "code": 3554093661, "vacant": 0}
@@ -290,10 +291,10 @@ def test_every_column_type_round_trips(server: Server, moto_bucket: Bucket, conn
     query(connection, "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', time_zone = '+00:00'")
     query(connection, f"CREATE SCHEMA {quoted(schema)} DEFAULT CHARACTER SET latin2")
     query(connection, f"USE {quoted(schema)}")
-    query(connection, ALL_TYPES)
+    query(connection, without_vectors(ALL_TYPES))
     names = [row[0] for row in query(connection, "SHOW COLUMNS FROM types")]
     for values in VALUES:
-        query(connection, f"INSERT INTO types ({', '.join(map(quoted, names))}) VALUES ({values})")
+        query(connection, f"INSERT INTO types ({', '.join(map(quoted, names))}) VALUES ({without_vectors(values)})")
     query(connection, "CREATE TABLE `t@ble 1/2` (`k` VARCHAR(20) PRIMARY KEY, v INT) PARTITION BY KEY (k) PARTITIONS 2")
     query(connection, "INSERT INTO `t@ble 1/2` VALUES ('a', 1), ('\\\\', 2), ('b\\n', NULL)")
     query(

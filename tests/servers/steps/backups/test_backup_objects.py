@@ -18,6 +18,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.runbooks.backup.step import back_up
 from tests.help.backups.server import STANDALONE, alone
 from tests.help.backups.server import standalone_server as standalone_server  # Imported as a pytest fixture.
+from tests.help.mysql.features import has_feature, if_feature, require_feature
 from tests.help.mysql.group import ROOT, Server
 
 SCHEMAS = ("art `x`%s", "beta", "gamma")
@@ -74,16 +75,19 @@ STATEMENTS = (
     "SET NAMES utf8mb4",
     # The routine that uses these libraries is in a schema that comes earlier in alphabetical order.
     # An apostrophe in JavaScript does not start an SQL string.
-    "CREATE LIBRARY gamma.`li``b;;%s` COMMENT 'it''s' LANGUAGE JAVASCRIPT"
-    " AS $$ // don't; ;;\n export function f(n) { return `${n--} 😀` } $$",
-    "CREATE LIBRARY gamma.dollars LANGUAGE JAVASCRIPT AS $x$ $$ 'it $x$",
-    "CREATE LIBRARY beta.bytes LANGUAGE WASM AS x'0061736d01000000'",
-    "GRANT EXECUTE ON LIBRARY gamma.dollars TO nopass",
-    "SET SESSION sql_mode = 'ANSI_QUOTES'",
-    'CREATE LIBRARY ansi LANGUAGE JAVASCRIPT AS $$ export const a = "it\'s" $$',
-    "SET SESSION sql_mode = DEFAULT",
-    "CREATE FUNCTION js(n INT) RETURNS INT DETERMINISTIC LANGUAGE JAVASCRIPT"
-    " USING (gamma.`li``b;;%s` AS lib, beta.bytes, ansi) AS $$ // don't\n return lib.f(n) $$",
+    *if_feature(
+        "libraries",
+        "CREATE LIBRARY gamma.`li``b;;%s` COMMENT 'it''s' LANGUAGE JAVASCRIPT"
+        " AS $$ // don't; ;;\n export function f(n) { return `${n--} 😀` } $$",
+        "CREATE LIBRARY gamma.dollars LANGUAGE JAVASCRIPT AS $x$ $$ 'it $x$",
+        "CREATE LIBRARY beta.bytes LANGUAGE WASM AS x'0061736d01000000'",
+        "GRANT EXECUTE ON LIBRARY gamma.dollars TO nopass",
+        "SET SESSION sql_mode = 'ANSI_QUOTES'",
+        'CREATE LIBRARY ansi LANGUAGE JAVASCRIPT AS $$ export const a = "it\'s" $$',
+        "SET SESSION sql_mode = DEFAULT",
+        "CREATE FUNCTION js(n INT) RETURNS INT DETERMINISTIC LANGUAGE JAVASCRIPT"
+        " USING (gamma.`li``b;;%s` AS lib, beta.bytes, ansi) AS $$ // don't\n return lib.f(n) $$",
+    ),
     # Several triggers for the same event, whose order must be preserved.
     "CREATE TRIGGER second BEFORE INSERT ON t FOR EACH ROW SET NEW.n = NEW.n * 2",
     "CREATE DEFINER = described TRIGGER first BEFORE INSERT ON t FOR EACH ROW PRECEDES second SET NEW.n = NEW.n + 1",
@@ -147,7 +151,7 @@ def read_objects(connection: Any) -> dict[str, Any]:
         ("EVENT", "events", "event_name"),
         ("FUNCTION", "routines", "routine_name"),
         ("PROCEDURE", "routines", "routine_name"),
-        ("LIBRARY", "libraries", "library_name"),
+        *if_feature("libraries", ("LIBRARY", "libraries", "library_name")),
     ):
         schema = {"VIEW": "table_schema"}.get(kind, f"{name.removesuffix('_name')}_schema")
         only = f" AND routine_type = '{kind}'" if table == "routines" else ""
@@ -182,9 +186,9 @@ def test_comparison_covers_every_object(found: tuple[dict[str, Any], dict[str, A
         "view": 5,
         "trigger": 3,
         "event": 4,
-        "function": 4,
+        "function": 4 if has_feature("libraries") else 3,
         "procedure": 2,
-        "library": 4,
+        "library": 4 if has_feature("libraries") else 0,
         "user": 8,
     }
     assert {kind: kinds.count(kind) for kind in expected} == expected
@@ -208,6 +212,8 @@ def test_comparison_covers_every_object(found: tuple[dict[str, Any], dict[str, A
     ],
 )
 def test_objects_of_each_kind_round_trip(found: tuple[dict[str, Any], dict[str, Any]], kind: str) -> None:
+    if kind == "library":
+        require_feature("libraries")
     before, after = ({name: value for name, value in objects.items() if name.startswith(kind)} for objects in found)
     assert before and before == after
 

@@ -23,6 +23,7 @@ from steps.core.errors import StepError
 from steps.runbooks.backup.step import back_up
 from tests.help.backups.server import STANDALONE, alone
 from tests.help.backups.server import standalone_server as standalone_server  # Imported as a pytest fixture.
+from tests.help.mysql.features import if_feature
 from tests.help.mysql.group import ROOT, Server
 from tests.help.mysql.random_table_setup import (
     ACCEPTED,
@@ -60,7 +61,7 @@ KINDS |= {
     "YEAR",
     "GEOMETRY",
     "POINT",
-    "VECTOR",
+    *if_feature("VECTOR", "VECTOR"),
 }
 
 

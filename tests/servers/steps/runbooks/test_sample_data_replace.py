@@ -9,6 +9,7 @@ from steps.core.errors import Refused
 from steps.runbooks.load_sample_data.load import DataSet
 from steps.runbooks.load_sample_data.step import fill
 from tests.help.backups.server import alone
+from tests.help.mysql.features import require_feature
 from tests.help.mysql.group import MEMBER, ROOT
 from tests.help.runbooks.replace import drop_schemas, run, user_schemas
 
@@ -51,6 +52,8 @@ def load(seed=1, *, replace):
     ],
 )
 def test_immovable_object_is_refused_before_any_change(db, name, statements, replace):
+    if name.startswith("library"):
+        require_feature("libraries")
     run(db, ["CREATE SCHEMA hr", *statements])
     before = query(db, "SELECT @@gtid_executed")
     with pytest.raises(Refused, match=name):

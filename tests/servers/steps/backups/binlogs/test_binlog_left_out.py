@@ -88,7 +88,9 @@ def test_broken_views_stale_grants_and_tablespaces_need_no_second_run(source, co
     )
     source.commit("CREATE TABLE app.archive (id INT PRIMARY KEY, tablespace INT) TABLESPACE cold")
     source.commit("--\nCREATE TABLE app.base (id INT PRIMARY KEY)", "DROP TABLE IF EXISTS app.repaired")
-    source.commit("CREATE VIEW IF NOT EXISTS app.repaired AS SELECT 2", "ALTER VIEW app.repaired AS SELECT 3")
+    source.commit(
+        "CREATE VIEW /*!90100 IF NOT EXISTS */ app.repaired AS SELECT 2", "ALTER VIEW app.repaired AS SELECT 3"
+    )
     assert recover_into(copy, source).verdict == "complete"
     assert tables(copy) == ["app.archive", "app.base", "app.repaired"]
     assert sql(copy, "SHOW GRANTS FOR clerk") == sql(source.primary, "SHOW GRANTS FOR clerk")

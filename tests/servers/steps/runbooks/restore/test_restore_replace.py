@@ -25,6 +25,7 @@ from steps.core.errors import BadParameters, Refused, StepError
 from tests.help.backups.sample_dump import SAMPLE_DUMP, SUMS, flip, restore, sums, with_library, with_manifest
 from tests.help.backups.sample_dump import dump as dump  # Imported as a pytest fixture.
 from tests.help.killing import Killed
+from tests.help.mysql.features import has_feature, if_feature, require_feature
 from tests.help.mysql.group import MEMBER, ROOT, Server
 from tests.help.runbooks.replace import die_at
 from tests.help.soak import soak_but
@@ -59,8 +60,9 @@ def shop_state(connection: Any) -> dict[str, Any]:
     for kind in ("FUNCTION", "PROCEDURE"):
         for row in query(connection, f"SHOW {kind} STATUS WHERE db = 'shop'"):
             found[row[1]] = query(connection, f"SHOW CREATE {kind} shop.`{row[1]}`")[0][:5]
-    for row in query(connection, "SHOW LIBRARY STATUS WHERE db = 'shop'"):
-        found[row[1]] = query(connection, f"SHOW CREATE LIBRARY shop.`{row[1]}`")[0]
+    if has_feature("libraries"):
+        for row in query(connection, "SHOW LIBRARY STATUS WHERE db = 'shop'"):
+            found[row[1]] = query(connection, f"SHOW CREATE LIBRARY shop.`{row[1]}`")[0]
     for row in query(connection, "SHOW EVENTS IN shop"):
         found[row[1]] = query(connection, f"SHOW CREATE EVENT shop.`{row[1]}`")[0][:4]
     for row in query(connection, "SHOW TRIGGERS IN shop"):
@@ -79,9 +81,12 @@ def restore_and_modify(connection: Any) -> dict[str, Any]:
         "DELETE FROM code",
         "CREATE TABLE extra (id INT PRIMARY KEY, c INT UNSIGNED, FOREIGN KEY (c) REFERENCES customer (id))",
         "CREATE VIEW a_first AS SELECT * FROM z_last",
-        "CREATE LIBRARY sums LANGUAGE JAVASCRIPT AS $$ // don't\n export function add(a, b) { return a + b } $$",
-        "CREATE FUNCTION added(n INT) RETURNS INT DETERMINISTIC LANGUAGE JAVASCRIPT USING (sums)"
-        " AS $$ return sums.add(n, 1) $$",
+        *if_feature(
+            "libraries",
+            "CREATE LIBRARY sums LANGUAGE JAVASCRIPT AS $$ // don't\n export function add(a, b) { return a + b } $$",
+            "CREATE FUNCTION added(n INT) RETURNS INT DETERMINISTIC LANGUAGE JAVASCRIPT USING (sums)"
+            " AS $$ return sums.add(n, 1) $$",
+        ),
     ):
         if "a_first" in statement:
             query(connection, "CREATE VIEW z_last AS SELECT id FROM rich")
@@ -152,7 +157,8 @@ def test_replacing_a_schema_keeps_old_tables_in_another_schema(connection: Any) 
     for table in ("orders", "customer", "code", "extra"):
         assert sums(connection, f"{aside}.{table}").popitem()[1] == old[f"{table} rows"][f"shop.{table}"]
     kept = "SELECT kind FROM tiphys.restore_aside WHERE back LIKE '%CREATE%' AND kind <> 'schema'"
-    assert {"view", "trigger", "function", "procedure", "event", "library"} <= names(connection, kept)
+    kinds = {"view", "trigger", "function", "procedure", "event", *if_feature("libraries", "library")}
+    assert kinds <= names(connection, kept)
     query(connection, f"DROP SCHEMA {aside}")
     assert sums(connection) == SUMS, "nothing refers to the old tables"
 
@@ -325,6 +331,7 @@ def test_routine_grants_survive_a_replace(connection: Any, dump: Path, fails: bo
 
 @pytest.mark.parametrize("fails", [False, True])
 def test_library_grants_survive_a_replace(connection: Any, dump: Path, fails: bool) -> None:
+    require_feature("libraries")
     restore_and_modify(connection)
     query(connection, "CREATE USER IF NOT EXISTS borrower")
     try:

@@ -15,6 +15,7 @@ from steps.clients.mysql.connection import query, quoted, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.topology import majority_topology, read_views
 from steps.runbooks.backup.step import back_up
+from tests.help.mysql.features import without_vectors
 from tests.help.mysql.group import MEMBER, ROOT, Server
 
 ODD = "odd `n@me`.tsv%20ü漢"
@@ -87,7 +88,7 @@ def read_state(connection: Any) -> dict[str, Any]:
 def test_backup_and_restore_preserve_rows_definitions_and_grants(server: Server, moto_bucket: Bucket) -> None:
     with session(MEMBER, 3306, ROOT) as connection:
         for statement in STATEMENTS:
-            query(connection, statement)
+            query(connection, without_vectors(statement))
         before = read_state(connection)
         assert all(isinstance(before[table], int) and before[table] for table in TABLES)
         topology = majority_topology("demo", 1, *read_views({"demo-0": MEMBER}, ROOT))

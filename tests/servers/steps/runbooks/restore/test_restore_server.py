@@ -23,6 +23,7 @@ from steps.core.errors import Refused, StepError
 from steps.runbooks.restore.step import restore_from
 from tests.help.backups.sample_dump import (
     SAMPLE_DUMP,
+    SAMPLE_VERSION,
     SUMS,
     BreakingSource,
     edit,
@@ -34,6 +35,7 @@ from tests.help.backups.sample_dump import (
 )
 from tests.help.backups.sample_dump import dump as dump  # Imported as a pytest fixture.
 from tests.help.killing import Killed
+from tests.help.mysql.features import require_feature
 from tests.help.mysql.group import MEMBER, ROOT, Server
 from tests.help.waiting import eventually
 
@@ -70,6 +72,7 @@ def test_mysql_shell_dump_is_restored_exactly(connection: Any) -> None:
 
 
 def test_libraries_and_their_callers_are_restored(connection: Any, dump: Path) -> None:
+    require_feature("libraries")
     restore(with_library(dump))
     assert sums(connection) == SUMS
     programs = "SELECT routine_name FROM information_schema.routines WHERE routine_schema='shop' ORDER BY 1"
@@ -176,7 +179,7 @@ def test_missing_file_is_reported_before_any_change(connection: Any, dump: Path,
             "has format 3, but this version of Tiphys reads only up to 2",
         ),
         (lambda dump: edit(dump / "@.json", '"version": "2.0.1"', '"version": "2.1.0"'), "dump format 2.1.0"),
-        (lambda dump: edit(dump / "@.json", '"serverVersion": "9.7.4-2"', '"serverVersion": "99.0.1"'), "MySQL 99.0.1"),
+        (lambda dump: edit(dump / "@.json", f'"{SAMPLE_VERSION}"', '"99.0.1"'), "MySQL 99.0.1"),
         (
             lambda dump: (with_manifest(dump), edit(dump / "shop.sql", "twice", "thrice")),
             "bytes, but tiphys.json lists",

@@ -187,7 +187,7 @@ def test_an_empty_cluster_adopts_the_settings_and_one_in_use_keeps_its_own(bank,
 
 
 def test_plugins_and_components_that_statements_need_are_installed(bank, source, copy):
-    needed, idle = "'file://component_audit_api_message_emit'", "'file://component_connection_control'"
+    needed, idle = "'file://component_audit_api_message_emit'", "'file://component_log_sink_json'"
     plugins = {"mysql_no_login": "mysql_no_login.so", "simple_parser": "mypluglib.so", "rewriter": "rewriter.so"}
     try:
         bank.commit(f"INSTALL COMPONENT {idle}", f"INSTALL COMPONENT {needed}")

@@ -9,6 +9,7 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dumping.snapshot import take_snapshot
 from steps.clients.mysql.connection import query, session
 from steps.core.rate_limit import RateLimiter
+from tests.help.mysql.features import require_feature
 from tests.help.mysql.group import MEMBER, ROOT
 
 TABLE = ObjectName("table", "sums", "t")
@@ -68,6 +69,8 @@ def checksum_of(connection, table, rows, reader=None):
 
 @pytest.mark.parametrize(("columns", "rows", "similar"), CASES.values(), ids=CASES)
 def test_similar_rows_have_different_checksums(connection, columns, rows, similar):
+    if "VECTOR" in columns:
+        require_feature("VECTOR")
     table = create(connection, columns)
     first, other, again = (checksum_of(connection, table, each).total for each in (rows, similar, rows))
     assert first == again != other

@@ -33,6 +33,7 @@ from steps.runbooks.verify_backup.objects import check_objects
 from steps.runbooks.verify_backup.prepare import moment_of, read_manifest, with_manifest
 from steps.runbooks.verify_backup.queries import run_queries
 from steps.runbooks.verify_backup.report import late_report, read_result
+from tests.help.mysql.features import has_feature, if_feature
 from tests.help.mysql.group import MEMBER, ROOT, Server
 
 ADDRESS = MEMBER
@@ -53,7 +54,9 @@ STATEMENTS = (
     "CREATE TRIGGER loud BEFORE INSERT ON vacant FOR EACH ROW SET NEW.id = NEW.id + 1",
     "CREATE EVENT never ON SCHEDULE EVERY 1 YEAR STARTS '2099-01-01' DO SELECT 1",
     "CREATE USER 'o''dd'@'10.%' IDENTIFIED BY 'secret'",
-    "CREATE LIBRARY sums LANGUAGE JAVASCRIPT AS $$ export function add(a, b) { return a + b } $$",
+    *if_feature(
+        "libraries", "CREATE LIBRARY sums LANGUAGE JAVASCRIPT AS $$ export function add(a, b) { return a + b } $$"
+    ),
     "SET SESSION time_zone = '+02:00'",
     "CREATE TABLE sale (id INT PRIMARY KEY, at TIMESTAMP, day DATE AS (DATE(at)) STORED)",
     "INSERT INTO sale (id, at) VALUES (1, '2026-03-02 00:30:00')",
@@ -160,9 +163,8 @@ def test_intact_backup_matches_the_server(world: BackedUpServer) -> None:
     assert tables[f"{SCHEMA}.orders"].chunks > 2 and tables[f"{SCHEMA}.parts"].chunks >= 3
     kinds = {kind.kind: (kind.expected, kind.found, kind.bad) for kind in found.kinds}
     assert kinds["tables"] == (4, 4, ()) and kinds["routines"] == (2, 2, ()), kinds
-    assert all(
-        kinds[kind] == (1, 1, ()) for kind in ("schemas", "views", "triggers", "events", "libraries", "histograms")
-    ), kinds
+    single = ("schemas", "views", "triggers", "events", "histograms", *if_feature("libraries", "libraries"))
+    assert all(kinds[kind] == (1, 1, ()) for kind in single), kinds
     assert kinds["accounts"][0] == kinds["accounts"][1] >= 1 and not kinds["accounts"][2]
     assert [(answer.name, answer.bad) for answer in found.answers] == [("orders", ""), ("zone", "")]
 
@@ -243,7 +245,8 @@ def test_missing_object_of_each_kind_is_reported_by_name(world: BackedUpServer, 
     modify("DROP TRIGGER loud", STATEMENTS[11])
     modify("DROP EVENT never", STATEMENTS[12])
     modify("RENAME USER 'o''dd'@'10.%' TO gone", "RENAME USER gone TO 'o''dd'@'10.%'")
-    modify("DROP LIBRARY sums", STATEMENTS[14])
+    if has_feature("libraries"):
+        modify("DROP LIBRARY sums", STATEMENTS[14])
     lost = {kind.kind: kind.bad[0].rpartition(": ")[2] for kind in world.checks().kinds if kind.bad}
     assert lost == {
         "views": "late",
@@ -251,7 +254,7 @@ def test_missing_object_of_each_kind_is_reported_by_name(world: BackedUpServer, 
         "triggers": "loud",
         "events": "never",
         "accounts": r"'o\'dd'@'10.%'",
-        "libraries": "sums",
+        **dict(if_feature("libraries", ("libraries", "sums"))),
     }
 
 
