@@ -93,6 +93,7 @@ def source_server(installation, folder, gtids):
         _initialize_mariadb(installation, command, data, environment)
     else:
         packages.copy_data(data, installation)
+        options += ["--character-set-server=utf8mb4"]
         options += ["--mysqlx=OFF", "--enforce-gtid-consistency=ON", f"--gtid-mode={'ON' if gtids else 'OFF'}"]
         command = installation.command("mysqld", *options)
     with subprocess.Popen(command, env=environment, cwd=folder) as process:

@@ -77,7 +77,7 @@ class Server:
         self.process: subprocess.Popen[bytes] | None = None
         self.metadata_layout: list[tuple[Any, ...]] | None = None
         mysql_packages.copy_data(folder / "data")
-        (folder / "my.cnf").write_text(SETTINGS)
+        (folder / "my.cnf").write_text(mysql_packages.find().option_defaults + SETTINGS)
 
     def start(self) -> None:
         mysql = mysql_packages.find()

@@ -94,7 +94,7 @@ def _server(
         (run / leftover).unlink(missing_ok=True)
     pod_folder = home / "pods" / meta["uid"] if home else Path(gettempdir())
     config = pod_folder / "my.cnf"
-    config.write_text(compose(identity, mounts.get("/etc/my.cnf.d")))
+    config.write_text(mysql.option_defaults + compose(identity, mounts.get("/etc/my.cnf.d")))
     config.chmod(0o600)  # mysqld would ignore the option file if it were world-writable.
     extra = [argument for argument in (container.get("args") or [])[1:] if not argument.startswith("--user")]
     argv = mysql.command("mysqld", f"--defaults-file={config}", *mysql.server_options, *extra)

@@ -16,6 +16,9 @@ OLDEST = (8, 4)
 PLUGINS = ("group_replication.so", "mysql_clone.so")
 """Server plugins that a Group Replication member needs."""
 
+CONDA_DEFAULTS = "[mysqld]\ncharacter_set_server=utf8mb4\n"
+"""conda-forge compiles MySQL with utf8mb3 as the default character set."""
+
 
 class MySQLUnavailable(Exception):
     """No usable MySQL installation was found. The message says what was checked and what to do."""
@@ -35,6 +38,7 @@ class MySQL:
         environment: Additional environment variables that the programs need.
         launcher: Prefix for every command line (the dynamic loader and its library path), if one is needed.
         programs: Directories to search for executables.
+        option_defaults: Start of an option file that gives this build the defaults of Oracle's.
     """
 
     version: str
@@ -46,6 +50,7 @@ class MySQL:
     environment: Mapping[str, str] = field(default_factory=dict)
     launcher: tuple[str, ...] = ()
     programs: tuple[Path, ...] = ()
+    option_defaults: str = ""
 
     def command(self, program: str, *args: str) -> list[str]:
         """Return the command line that runs `program`, such as ``mysqld`` or ``mysqlrouter``, with `args`.
@@ -152,15 +157,16 @@ def _server_variables(server: str) -> dict[str, str]:
 
 def distribution(root: Path, origin: str) -> MySQL:
     """Return the MySQL installation in `root`, a binary distribution or conda prefix named after its version."""
-    conda_share = root / "share/mysql"
+    is_conda = (root / "share/mysql").is_dir()
     return MySQL(
         version=root.name,
         origin=origin,
         basedir=root,
         plugin_dir=root / "lib/plugin",
-        share_dir=conda_share if conda_share.is_dir() else root / "share",
+        share_dir=root / ("share/mysql" if is_conda else "share"),
         router_plugin_dir=None,
         programs=(root / "bin", root / "sbin"),
+        option_defaults=CONDA_DEFAULTS if is_conda else "",
     )
 
 

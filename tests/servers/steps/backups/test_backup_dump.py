@@ -170,7 +170,10 @@ def without_header(text: bytes, *left_out: str) -> str:
 def test_definitions_match_mysql_shell(shop: tuple[Manifest, dict[str, bytes]]) -> None:
     for file in SAMPLE_DUMP.glob("*.sql"):
         if file.name != "@.users.sql":
-            assert without_header(shop[1][file.name]) == without_header(file.read_bytes()), file.name
+            ours, theirs = (
+                without_header(text, "-- Server version") for text in (shop[1][file.name], file.read_bytes())
+            )
+            assert ours == theirs, file.name
 
 
 def test_metadata_matches_mysql_shell(shop: tuple[Manifest, dict[str, bytes]]) -> None:

@@ -59,7 +59,7 @@ def socket(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     )
     path = short_link(run) / "mysql.sock"
     identity = Identity(ADDRESS, 7, data, run, path, run / "mysqld.pid")
-    (folder / "my.cnf").write_text(compose(identity, settings))
+    (folder / "my.cnf").write_text(mysql_packages.find().option_defaults + compose(identity, settings))
     (folder / "my.cnf").chmod(0o600)
     argv = mysql.command("mysqld", f"--defaults-file={folder / 'my.cnf'}", *mysql.server_options)
     with (folder / "log").open("wb") as log:
