@@ -25,10 +25,12 @@ PARALLEL = -n $(WORKERS) $(GROUPED)
 UNIT_PARALLEL := -n auto --maxprocesses 4 --dist loadfile
 prefixed = 2>&1 | { trap '' INT; sed -u 's/^/$(1) | /'; }
 PREFIXED := $(call prefixed,scenarios)
+MARKS := not soak
+SUITES := unit process-suites
 SOAK = $(PYTEST) -m soak --hypothesis-profile soak $(ARGS)
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo cluster programs soak-programs mysql test process-suites unit servers scenarios
+.PHONY: help setup demo cluster programs soak-programs mysql test test-older process-suites unit servers scenarios
 .PHONY: soak soak-servers soak-scenarios e2e lint format render docs bench ci clean
 
 help: ## Show this list
@@ -64,8 +66,11 @@ mysql: setup
 test: setup ## All tests except those marked soak (MYSQL=8.4 selects that server, TIPHYS_PARTIAL=1 accepts missing programs)
 	@rm -f $(SKIPS)
 	@export TIPHYS_SKIPS=$(SKIPS); \
-	$(MAKE) --no-print-directory -j2 unit process-suites UNIT_PARALLEL= UNIT_OUTPUT='$$(call prefixed,unit)'; \
+	$(MAKE) --no-print-directory -j2 $(SUITES) UNIT_PARALLEL= UNIT_OUTPUT='$$(call prefixed,unit)'; \
 	status=$$?; python -m tests.help.programs.needed_programs report && exit $$status
+
+test-older: ## The part of make test that CI repeats on MySQL 8.4
+	@$(MAKE) --no-print-directory test MYSQL=8.4 SUITES=process-suites MARKS='both_versions and not soak'
 
 process-suites: programs
 	@$(MAKE) --no-print-directory -j2 --assume-old programs servers scenarios
@@ -75,11 +80,11 @@ unit: setup ## Quick tests that use no processes or sockets
 	@TIPHYS_MYSQL= pytest $(UNIT_PARALLEL) -p no:rerunfailures -m 'not soak' $(ARGS) tests/unit $(UNIT_OUTPUT)
 
 servers: programs ## Tests with real MySQL, S3 and parts of the platform
-	@$(PYTEST) $(PARALLEL) -m 'not soak' $(ARGS) tests/servers
+	@$(PYTEST) $(PARALLEL) -m '$(MARKS)' $(ARGS) tests/servers
 
 # Two workers with a platform each. tests/scenarios/conftest.py assigns the tests to them.
 scenarios: programs ## Complete runbooks on the local platform
-	@$(PYTEST) -n 2 $(GROUPED) -m 'not soak' $(ARGS) tests/scenarios $(PREFIXED)
+	@$(PYTEST) -n 2 $(GROUPED) -m '$(MARKS)' $(ARGS) tests/scenarios $(PREFIXED)
 
 soak: soak-programs ## Long and randomized tests
 	@$(MAKE) --no-print-directory -j2 --keep-going --assume-old programs --assume-old soak-programs soak-scenarios soak-servers
@@ -113,10 +118,11 @@ docs: setup ## Build the manual in build/site, and fail on a broken link or anch
 bench: setup ## Run the benchmarks (needs tiphys up and a cluster named demo)
 	@for file in bench/*.py; do python $$file || exit 1; done
 
-ci: lint docs ## Run the linters, make docs, the manifest check and make test, as CI does
+ci: lint docs ## Run the linters, make docs, the manifest check, make test and make test-older, as CI does
 	@tiphys render --check
 	@rm -f $(RERUNS)
 	@TIPHYS_RERUNS=$(RERUNS) $(MAKE) --no-print-directory test PYTEST='$(CI_PYTEST)'
+	@TIPHYS_RERUNS=$(RERUNS) $(MAKE) --no-print-directory test-older PYTEST='$(CI_PYTEST)'
 	@! [ -f $(RERUNS) ] || [ $$(wc -l < $(RERUNS)) -le 1 ] || { echo "These tests passed only on a retry:"; cat $(RERUNS); exit 1; }
 
 clean: ## Remove the Python environment and its caches

@@ -19,6 +19,7 @@ import pytest
 
 from steps.core.polling import use_clock
 from tests.help import PROJECT
+from tests.help.both_versions import runs_on_both_versions
 from tests.help.memory_folder import use_memory_for_temporary_files
 from tests.help.programs.needed_programs import note_skip, require
 from tests.help.waiting import FastClock
@@ -68,7 +69,7 @@ def pytest_configure(config: pytest.Config) -> None:
         os.environ[MARK] = str(os.getpid())
         config.pluginmanager.register(WholeRun())
         # Soak tests stay on disk, because some of them write much more data.
-        if config.option.markexpr == "not soak":
+        if config.option.markexpr.endswith("not soak"):
             use_memory_for_temporary_files()
 
 
@@ -137,7 +138,10 @@ def _started_by(session: pytest.Session) -> dict[int, str]:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Give each async test a time limit, so that a hang fails with a traceback of the waiting line."""
+    """Mark the tests that CI repeats on MySQL 8.4, and give each async test a time limit."""
+    if runs_on_both_versions(item):
+        item.add_marker(pytest.mark.both_versions)
+    # With this limit, a hang fails with a traceback of the waiting line.
     if inspect.iscoroutinefunction(test := getattr(item, "obj", None)):
         item.obj = _bounded(test)  # type: ignore[attr-defined]
 

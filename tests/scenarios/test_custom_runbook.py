@@ -4,12 +4,15 @@ import re
 import subprocess
 import sys
 
+import pytest
 import yaml
 
 from steps import api
 from steps.cluster.locks import cluster_lock
 from tests.help import PROJECT
 from tests.help.waiting import eventually
+
+pytestmark = pytest.mark.both_versions
 from workflows.building.containers import IMAGE
 
 PAGE = PROJECT / "docs/python-api.md"

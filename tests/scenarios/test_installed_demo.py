@@ -9,11 +9,15 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from steps.runbooks.load_sample_data.data import MIN_ROWS
 from tests.help import PROJECT
 from tests.help.local.platform import free_network
 from tests.help.local.taken_port import taken_port
 from tests.scenarios.platform_run import Platform
+
+pytestmark = pytest.mark.both_versions
 from tiphys.local.process.settings import Settings
 
 BIN = Path(sys.executable).parent

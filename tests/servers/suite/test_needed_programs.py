@@ -125,6 +125,17 @@ def test_skips_for_a_missing_mysql_feature_are_listed_but_not_counted(project):
     assert "   1 skipped in tests/scenarios/test_scenarios.py: needs a feature of MySQL 9.0: VECTOR" in lines
 
 
+def test_older_version_runs_only_the_marked_tests(project):
+    project.add_program("versitygw", "")
+    for suite in ("unit", "servers", "scenarios"):
+        project.write_test(suite, "def test_it(): assert False")
+        on_older = "import os\ndef test_it(): assert os.environ['TIPHYS_MYSQL'] == '8.4'"
+        (project.folder / "tests" / suite / f"test_undo_{suite}.py").write_text(on_older)
+    code, lines = project.make("test-older")
+    assert code == 0, lines
+    assert sum("1 passed, 1 deselected" in line for line in lines) == 2
+
+
 def test_skips_of_all_suites_count_toward_the_limit(project):
     project.add_program("versitygw", "")
     project.write_test("unit", SKIPS.format(needed_programs.MOST_SKIPS))
