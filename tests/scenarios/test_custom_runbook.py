@@ -11,9 +11,9 @@ from steps import api
 from steps.cluster.locks import cluster_lock
 from tests.help import PROJECT
 from tests.help.waiting import eventually
+from workflows.building.containers import IMAGE
 
 pytestmark = pytest.mark.both_versions
-from workflows.building.containers import IMAGE
 
 PAGE = PROJECT / "docs/python-api.md"
 

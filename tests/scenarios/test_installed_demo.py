@@ -16,9 +16,9 @@ from tests.help import PROJECT
 from tests.help.local.platform import free_network
 from tests.help.local.taken_port import taken_port
 from tests.scenarios.platform_run import Platform
+from tiphys.local.process.settings import Settings
 
 pytestmark = pytest.mark.both_versions
-from tiphys.local.process.settings import Settings
 
 BIN = Path(sys.executable).parent
 

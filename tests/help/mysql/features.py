@@ -7,6 +7,7 @@ from tiphys.local.mysql import packages
 
 INTRODUCED = {
     "VECTOR": (9, 0),
+    "performance_schema.variables_metadata": (9, 0),
     "libraries": (9, 2),
     "logged cascades": (9, 6),
 }

@@ -27,6 +27,7 @@ from steps.runbooks.set_config.plan import MemberSettings, Plan
 from steps.runbooks.set_config.rollback import SavedConfig
 from steps.runbooks.set_config.settings import Setting, forbidden, parse
 from steps.runbooks.set_config.validate import Answer, check, sources_of
+from tests.help.mysql.features import require_feature
 from tests.help.mysql.group import ROOT, THREE, Server
 from tiphys.local.mysql import packages as mysql_packages
 
@@ -57,6 +58,7 @@ def server(running: Any, request: pytest.FixtureRequest, monkeypatch: pytest.Mon
 
 
 def test_types_and_ranges_match_variables_metadata(server: Any) -> None:
+    require_feature("performance_schema.variables_metadata")
     rows = query(
         server,
         "SELECT variable_name, data_type, min_value, max_value FROM performance_schema.variables_metadata"
