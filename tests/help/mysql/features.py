@@ -8,6 +8,7 @@ from tiphys.local.mysql import packages
 INTRODUCED = {
     "VECTOR": (9, 0),
     "performance_schema.variables_metadata": (9, 0),
+    "CREATE VIEW IF NOT EXISTS": (9, 1),
     "libraries": (9, 2),
     "logged cascades": (9, 6),
 }

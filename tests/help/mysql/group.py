@@ -77,12 +77,14 @@ class Server:
         self.process: subprocess.Popen[bytes] | None = None
         self.metadata_layout: list[tuple[Any, ...]] | None = None
         mysql_packages.copy_data(folder / "data")
-        (folder / "my.cnf").write_text(mysql_packages.find().option_defaults + SETTINGS)
+        (folder / "my.cnf").write_text(SETTINGS)
 
     def start(self) -> None:
         mysql = mysql_packages.find()
+        config = self.folder / "my.cnf"
+        config.write_text(mysql.option_defaults + config.read_text().removeprefix(mysql.option_defaults))
         options = [
-            f"--defaults-file={self.folder / 'my.cnf'}",
+            f"--defaults-file={config}",
             *mysql.server_options,
             f"--datadir={self.folder / 'data'}",
             f"--socket={self.folder / 's'}",

@@ -185,7 +185,9 @@ class SmallServer(Server):
         script = (
             f"mount -t tmpfs -o size={SMALL_DISK} tmpfs '{self.folder}/small'"
             f" && cp -a '{data}/.' '{self.folder}/small/' && cd '{self.folder}' && mkdir log undo"
-            ' && mv small/#innodb_redo log/ && mv small/undo_0* undo/ && exec "$@"'
+            " && mv small/#innodb_redo log/ && mv small/undo_0* undo/"
+            # The server aborts if it cannot write a page into a hole of these files.
+            ' && cp --sparse=never data/mysql.ibd data/ibdata1 small/ && exec "$@"'
         )
         command = ["unshare", "-rm", "sh", "-c", script, "sh", *mysql.command("mysqld", *options)]
         self.process = subprocess.Popen(command, env={**os.environ, **mysql.environment}, cwd=self.folder)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import base64
 import dataclasses
 import os
+import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -346,7 +347,7 @@ def test_damaged_manifest_is_a_finding_and_newer_format_is_an_error(world: Backe
         damaged = read_manifest(world.bucket, key, "b")
         assert isinstance(damaged, str) and "is not valid JSON" in damaged
         assert with_manifest(world.order, damaged).problem == damaged
-        world.bucket.put(key, kept.replace(b'"format": 2', b'"format": 3'))
+        world.bucket.put(key, re.sub(rb'"format": [12]', b'"format": 3', kept))
         with pytest.raises(BadParameters, match="has format 3, but this version of Tiphys reads only up to 2"):
             read_manifest(world.bucket, key, "b")
         world.bucket.delete(key)
