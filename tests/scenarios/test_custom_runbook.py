@@ -4,6 +4,7 @@ import re
 import subprocess
 import sys
 
+import pytest
 import yaml
 
 from steps import api
@@ -11,6 +12,8 @@ from steps.cluster.locks import cluster_lock
 from tests.help import PROJECT
 from tests.help.waiting import eventually
 from workflows.building.containers import IMAGE
+
+pytestmark = pytest.mark.both_versions
 
 PAGE = PROJECT / "docs/python-api.md"
 

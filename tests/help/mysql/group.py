@@ -81,8 +81,10 @@ class Server:
 
     def start(self) -> None:
         mysql = mysql_packages.find()
+        config = self.folder / "my.cnf"
+        config.write_text(mysql.option_defaults + config.read_text().removeprefix(mysql.option_defaults))
         options = [
-            f"--defaults-file={self.folder / 'my.cnf'}",
+            f"--defaults-file={config}",
             *mysql.server_options,
             f"--datadir={self.folder / 'data'}",
             f"--socket={self.folder / 's'}",
