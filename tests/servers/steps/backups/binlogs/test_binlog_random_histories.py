@@ -1,14 +1,15 @@
 """Tests that recover random SQL workloads while excluding random objects and skipping random transactions.
 
 The result is compared with an oracle: a server that ran the same SQL without the skipped statements. Set
-`TIPHYS_SEEDS=FIRST-LAST` to choose the seeds of the long test, which prints the count of each verdict.
+`TIPHYS_SEEDS` to a seed or to `FIRST-LAST` to choose the seeds of the soak. With `-s`, it prints the count of each
+verdict.
 """
 
 import os
 import re
 from collections import Counter
 from contextlib import suppress
-from random import Random, randrange
+from random import Random
 
 import mysql.connector
 import pytest
@@ -194,12 +195,21 @@ def test_child_of_a_row_that_only_the_oracle_lacks_is_recovered_as_at_the_source
     assert run_directly(copy, kept, unchecked={"fk_log"})["rows", "app", "log"] == recovered["rows", "app", "log"]
 
 
+def soak_seeds():
+    """Return the seeds in `TIPHYS_SEEDS`, or 200 new ones, which are the same in all xdist workers of a run."""
+    start = Random(os.environ.get("PYTEST_XDIST_TESTRUNUID")).randrange(10**6)
+    first, _, last = os.environ.get("TIPHYS_SEEDS", f"{start}-{start + 199}").partition("-")
+    return range(int(first), int(last or first) + 1)
+
+
+@pytest.fixture(scope="module")
+def verdicts():
+    counts = Counter()
+    yield counts
+    print(f"\nverdicts: {sorted(counts.items())}")
+
+
 @pytest.mark.soak
-@pytest.mark.timeout(4 * 3600)
-def test_many_random_histories_match_oracle_except_reported_tables(server, copy, archive_bucket, capsys):
-    start = randrange(10**6)
-    first, last = map(int, os.environ.get("TIPHYS_SEEDS", f"{start}-{start + 199}").split("-"))
-    verdicts = Counter(check_history(seed, server, copy, archive_bucket) for seed in range(first, last + 1))
-    with capsys.disabled():
-        print(f"\nseeds {first}-{last}: {sorted(verdicts.items())}")
-    assert verdicts.total() == last - first + 1
+@pytest.mark.parametrize("seed", soak_seeds())
+def test_many_random_histories_match_oracle_except_reported_tables(seed, server, copy, archive_bucket, verdicts):
+    verdicts[check_history(seed, server, copy, archive_bucket)] += 1
