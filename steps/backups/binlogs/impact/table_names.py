@@ -116,6 +116,8 @@ def rename(catalog: Catalog, step: Step, old: Name, new: Name, *, possible: bool
     if step.skipped or catalog.copy.get(new) is table:
         return False
     present = catalog.copy.get(old) is table
+    if not present and (kept := catalog.copy.get(old)):
+        kept.conflict(step.gtid, "renames another table that has this name at the source; the copy keeps its own")
     if possible and present and new not in catalog.copy and catalog.provide_schema(new.schema):
         catalog.copy[new] = catalog.copy.pop(old)
         for child, _ in catalog.children(old):
