@@ -213,6 +213,16 @@ class Catalog:
         """Return the tables in the restored copy that have a foreign key to `parent`, each with that key."""
         return self._foreign_keys().get(parent, [])
 
+    def with_descendants(self, table: Table) -> list[Table]:
+        """Return a table and the tables that its changes can cascade to."""
+        found = [table]
+        for parent in found:
+            for name in [name for name, candidate in self.copy.items() if candidate is parent]:
+                for child, foreign in self.children(name):
+                    if (foreign.on_delete or foreign.on_update) and child not in found:
+                        found.append(child)
+        return found
+
     def below_excluded(self) -> Iterator[tuple[Table, Name]]:
         """Yield (child table, parent name) for each foreign key whose parent table is excluded from the recovery.
 

@@ -57,7 +57,7 @@ class ReplacedRows:
                 )
             else:
                 continue
-            for table in self._with_descendants(child):
+            for table in self._catalog.with_descendants(child):
                 table.conflict(step.gtid, reason)
 
     def _has_cascaded(self, child: Table, foreign: ForeignKey, insert: tuple[Event, TableMap], checksum: int) -> bool:
@@ -73,16 +73,6 @@ class ReplacedRows:
         inserted = {key_of(row.after, columns, foreign.columns) for row in _changes(parent, *insert, checksum)}
         removed = {key_of(row.before, foreign.columns) for item in events for row in _changes(child, *item, checksum)}
         return bool(inserted & removed - {None})
-
-    def _with_descendants(self, table: Table) -> list[Table]:
-        """Return a table and the tables that its changes can cascade to."""
-        found = [table]
-        for parent in found:
-            for name in [name for name, candidate in self._catalog.copy.items() if candidate is parent]:
-                for child, foreign in self._catalog.children(name):
-                    if (foreign.on_delete or foreign.on_update) and child not in found:
-                        found.append(child)
-        return found
 
 
 def _changes(table: Table, event: Event, layout: TableMap, checksum_bytes: int) -> Iterator[Change]:

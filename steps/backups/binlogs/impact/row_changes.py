@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from steps.backups.binlogs.impact.catalog import Catalog, Step, Table
 from steps.backups.binlogs.impact.differences import Values, key_of, keys_of
-from steps.backups.binlogs.impact.script import OMIT_ROWS, UNCHANGED, RowRule
+from steps.backups.binlogs.impact.script import OMIT_ROWS, UNCHANGED, Position, RowRule
 from steps.backups.binlogs.statements.definition import Definition, ForeignKey
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.binlog.events import Event
@@ -56,13 +56,20 @@ class RowChanges:
         self._catalog, self._script = catalog, catalog.script
         self._routes: dict[TableMap, Route] = {}
         self._version = catalog.version
+        self._mapped: set[Name] = set()
+        """The tables that the current statement may change. Their table map events precede its first row event."""
+        self._next_map: Position | None = None
 
     def map_table(self, step: Step, layout: TableMap) -> Route:
         """Decide how to handle the row events that follow a table map event, and record that rule in the script."""
         if self._version != self._catalog.version:
             self._routes, self._version = {}, self._catalog.version
+        if step.position != self._next_map:
+            self._mapped.clear()
+        name = Name(layout.schema, layout.table)
+        self._mapped.add(name)
+        self._next_map = Position(step.position.piece, step.position.transaction, step.position.event + 1)
         if (route := self._routes.get(layout)) is None:
-            name = Name(layout.schema, layout.table)
             route = self._routes[layout] = self._route(name, layout)
             self._script.set_rule(name, step.position, route.rule)
         return route
@@ -91,9 +98,11 @@ class RowChanges:
                 self._routes.clear()
             return
         omitted = set()
+        may_be_cascade = kind == "delete" and not hidden_cascades
         for index, row in enumerate(read_rows(event, layout, checksum_bytes)):
             change = Change.of(row, definition)
-            if step.skipped or not self._apply(step, name, table, definition, change):
+            wrong_cascade = may_be_cascade and not step.skipped and self._check_cascade(step, table, definition, change)
+            if step.skipped or wrong_cascade or not self._apply(step, name, table, definition, change):
                 table.rows.leave_out(definition, *change)
                 omitted.add(index)
         if not step.skipped and (reason := lost_values(table, kind)):
@@ -165,6 +174,21 @@ class RowChanges:
             self._routes.clear()
             for name in [name for name, table in self._catalog.copy.items() if table is child]:
                 self._record_cascades(step, name, "delete" if deletes else "update", seen | {child})
+
+    def _check_cascade(self, step: Step, table: Table, definition: Definition, delete: Change) -> bool:
+        """Return whether a delete may be the logged cascade from a parent that the row has only on the source.
+
+        If so, the conflict includes the descendants, because their cascades precede this event and are applied.
+        """
+        key = key_of(delete.before, definition.key)
+        differing = table.rows.changed_anywhere.union(table.rows.changed.get(key, ()) if key is not None else ())
+        for foreign in definition.foreign.values():
+            if foreign.on_delete == "CASCADE" and foreign.parent in self._mapped and differing & set(foreign.columns):
+                reason = f"may cascade from a row of {foreign.parent} that only a skipped transaction made the parent"
+                for affected in self._catalog.with_descendants(table):
+                    affected.conflict(step.gtid, reason)
+                return True
+        return False
 
     def _apply(self, step: Step, name: Name, table: Table, definition: Definition, change: Change) -> bool:
         """Return whether a row change can be applied to the restored copy. Any conflict is recorded on the table."""
