@@ -5,12 +5,10 @@ import pytest
 from steps.cluster.config.stored import EXTRA_KEY
 from steps.cluster.restarts.revisions import REVISION_LABEL
 from tests.help.local.apiserver import object_of
-from tiphys.local.mysql import packages
+from tests.help.mysql.releases import INSTALLED, PREVIOUS
 
-NEW_VERSION = packages.ensure().version
-OLD_VERSION = f"{NEW_VERSION.rpartition('.')[0]}.0"
 RESOURCES = ("--memory=4Gi", "--measure=false")
-UPGRADE = (f"--version={NEW_VERSION}", "--backup-max-age=0", "--measure=false")
+UPGRADE = (f"--version={INSTALLED}", "--backup-max-age=0", "--measure=false")
 
 
 def run_step(step, *arguments):
@@ -21,7 +19,7 @@ def run_step(step, *arguments):
 @pytest.fixture
 def operator_objects(kube):
     """Add the StatefulSet and the ConfigMap that these runbooks read."""
-    containers = [{"name": "mysql", "image": f"localhost/host:{OLD_VERSION}"}]
+    containers = [{"name": "mysql", "image": f"localhost/host:{PREVIOUS}"}]
     template = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": containers}}
     spec = {"selector": {"matchLabels": {"a": "b"}}, "serviceName": "demo", "template": template}
     kube.create("statefulsets", object_of("StatefulSet", "demo", "apps/v1", spec=spec))

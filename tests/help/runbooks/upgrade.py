@@ -18,6 +18,7 @@ from steps.runbooks.upgrade_cluster.step import UpgradeClusterOutputs, upgrade_c
 from tests.help.cluster.group_kubelet import Kubelet
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import Server
+from tests.help.mysql.releases import AFTER_NEXT, PREVIOUS
 from tests.help.waiting import eventually
 
 RUN = "upgrade-1"
@@ -39,7 +40,7 @@ class Platform(Kubelet):
 
     def __init__(self, kube: Kube, servers: list[Server]) -> None:
         super().__init__(kube, servers)
-        self.absent = {"9.7.6"}
+        self.absent = {AFTER_NEXT}
 
     def version(self) -> str:
         return template_tag(self.kube.get("statefulsets", "demo"), SERVER_CONTAINER)
@@ -81,10 +82,10 @@ def platform(group: list[Server], kube: Kube, monkeypatch: pytest.MonkeyPatch) -
     simulator = Platform(kube, group)
     if kube.find("innodbclusters", "demo") is None:
         labels = {"a": "b"}
-        template = {"metadata": {"labels": labels}, "spec": {"containers": containers("9.7.3")}}
+        template = {"metadata": {"labels": labels}, "spec": {"containers": containers(PREVIOUS)}}
         servers = {"selector": {"matchLabels": labels}, "serviceName": "demo", "template": template, "replicas": 3}
         kube.create("statefulsets", object_of("StatefulSet", "demo", "apps/v1", spec=servers))
-        simulator.create_cluster(version="9.7.3")
+        simulator.create_cluster(version=PREVIOUS)
     simulator.start()
     before = signal.getsignal(signal.SIGTERM)
     yield simulator

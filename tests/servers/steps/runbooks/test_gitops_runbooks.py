@@ -19,12 +19,12 @@ from tests.help.cluster.group_cluster import make_pod
 from tests.help.drills.journal import make_book
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import ROOT, Server
-from tests.help.runbooks.restarting import NEW_VERSION, OLD_VERSION
+from tests.help.mysql.releases import INSTALLED, PREVIOUS
 
 MYCNF = "[mysqld]\nlong_query_time = 10\n"
-SPEC = {"secretName": "demo-secret", "instances": 1, "router": {"instances": 0}, "mycnf": MYCNF, "version": OLD_VERSION}
+SPEC = {"secretName": "demo-secret", "instances": 1, "router": {"instances": 0}, "mycnf": MYCNF, "version": PREVIOUS}
 TRACKED = {"argocd.argoproj.io/tracking-id": "shop:mysql.oracle.com/InnoDBCluster:tiphys/demo"}
-UPGRADE = {"backup_max_age": "0", "accept": None, "measure": False, "allow_outage": True, "version": NEW_VERSION}
+UPGRADE = {"backup_max_age": "0", "accept": None, "measure": False, "allow_outage": True, "version": INSTALLED}
 
 
 @pytest.fixture(autouse=True)
@@ -36,7 +36,7 @@ def managed(server: Server, kube: Kube) -> Iterator[None]:
         kube.create("innodbclusters", object_of("InnoDBCluster", "demo", "mysql.oracle.com/v2", spec=SPEC))
         kube.annotate("innodbclusters", "demo", TRACKED)
         make_pod(kube, "demo-0", server.address, "mysqld", "mysql", "node-0")
-        containers = [{"name": "mysql", "image": f"localhost/host:{OLD_VERSION}"}]
+        containers = [{"name": "mysql", "image": f"localhost/host:{PREVIOUS}"}]
         kube.patch("pods", "demo-0", {"spec": {"containers": containers}})
         template = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": containers}}
         spec = {"selector": {"matchLabels": {"a": "b"}}, "serviceName": "demo", "template": template}
@@ -100,11 +100,11 @@ def test_upgrade_is_refused_until_the_sync_is_declared_paused(kube: Kube) -> Non
     before = kube.cluster("demo")
     with pytest.raises(Refused, match="argocd app set shop") as refused:
         check(dry_run=True)
-    assert f"serverVersion: {NEW_VERSION}" in refused.value.outputs.git_change
+    assert f"serverVersion: {INSTALLED}" in refused.value.outputs.git_change
     with pytest.raises(Refused, match="argocd app set shop"):
         upgrade_cluster.function("tiphys", "demo", "upgrade-1", member_timeout_seconds=0, **UPGRADE)
     assert kube.cluster("demo") == before
-    assert f"serverVersion: {NEW_VERSION}" in check(dry_run=True, sync_paused=True).git_change
+    assert f"serverVersion: {INSTALLED}" in check(dry_run=True, sync_paused=True).git_change
     real = check(dry_run=False, sync_paused=True)
     assert (real.goes_on, real.git_change) == (True, "")
 
@@ -112,6 +112,6 @@ def test_upgrade_is_refused_until_the_sync_is_declared_paused(kube: Kube) -> Non
 @pytest.mark.usefixtures("self_heal")
 def test_upgrade_reverted_at_once_restarts_no_server(kube: Kube) -> None:
     before = kube.servers("demo")
-    with pytest.raises(StepError, match=f"from {NEW_VERSION} to {OLD_VERSION} during the upgrade, probably by Argo CD"):
+    with pytest.raises(StepError, match=f"from {INSTALLED} to {PREVIOUS} during the upgrade, probably by Argo CD"):
         upgrade_cluster.function("tiphys", "demo", "upgrade-1", member_timeout_seconds=0, sync_paused=True, **UPGRADE)
     assert kube.servers("demo") == before and cluster_lock.read(kube.cluster("demo")) is None

@@ -9,6 +9,7 @@ import pytest
 from steps.core.errors import StepError
 from steps.runbooks.upgrade_cluster.rollback import set_version
 from steps.runbooks.upgrade_cluster.step import UpgradeCluster
+from tests.help.mysql.releases import INSTALLED, PREVIOUS
 from tests.help.runbooks.upgrade import Platform, assert_settled, pod_uids, upgrade
 from tests.help.runbooks.upgrade import platform as platform  # Imported as a pytest fixture.
 
@@ -22,12 +23,15 @@ def test_revert_after_the_first_server_stops_the_upgrade(platform: Platform, mon
     def record_and_revert(run: UpgradeCluster, progress: Any) -> None:
         record(run, progress)
         if progress.kind == "restarted":
-            set_version(kube, "demo", "9.7.3", None)
+            set_version(kube, "demo", PREVIOUS, None)
 
-    with monkeypatch.context() as patch, pytest.raises(StepError, match=r"probably by Flux.*rolled back to 9\.7\.3"):
+    with (
+        monkeypatch.context() as patch,
+        pytest.raises(StepError, match=rf"probably by Flux.*rolled back to {PREVIOUS}"),
+    ):
         patch.setattr(UpgradeCluster, "record", record_and_revert)
-        upgrade("9.7.4", sync_paused=True)
+        upgrade(INSTALLED, sync_paused=True)
     assert sum(uid != before[name] for name, uid in pod_uids(platform).items()) == 1
-    assert_settled(kube, "9.7.3")
-    assert "serverVersion: 9.7.4" in upgrade("9.7.4", sync_paused=True).git_change
-    assert_settled(kube, "9.7.4")
+    assert_settled(kube, PREVIOUS)
+    assert f"serverVersion: {INSTALLED}" in upgrade(INSTALLED, sync_paused=True).git_change
+    assert_settled(kube, INSTALLED)

@@ -15,7 +15,8 @@ from steps.runbooks.upgrade_cluster.step import UpgradeCluster, check_upgrade, u
 from tests.help.backups.binlogs import sql
 from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
 from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
-from tests.help.runbooks.restarting import NEW_VERSION, OLD_VERSION, RESOURCES, UPGRADE, run_step
+from tests.help.mysql.releases import INSTALLED, PREVIOUS
+from tests.help.runbooks.restarting import RESOURCES, UPGRADE, run_step
 from tests.help.runbooks.restarting import operator_objects as operator_objects  # Imported as a pytest fixture.
 
 pytestmark = [pytest.mark.timeout(900), pytest.mark.usefixtures("operator_objects")]
@@ -55,7 +56,7 @@ def approve(kube, group, applied, monkeypatch, tmp_path):
 def test_set_resources_is_refused_if_it_would_replace_other_values(kube, approve, applied):
     approve(set_resources, *RESOURCES)
     run_step(set_resources, *RESOURCES)
-    server = {"name": "mysql", "image": f"localhost/host:{OLD_VERSION}", "resources": {"limits": {"memory": "8Gi"}}}
+    server = {"name": "mysql", "image": f"localhost/host:{PREVIOUS}", "resources": {"limits": {"memory": "8Gi"}}}
     kube.patch("statefulsets", "demo", {"spec": {"template": {"spec": {"containers": [server]}}}})
     with pytest.raises(Refused, match="does not cover this: .*8Gi -> 4Gi"):
         run_step(set_resources, *RESOURCES)
@@ -80,11 +81,11 @@ def test_upgrade_is_refused_if_it_would_restart_another_server(kube, approve, ap
         server = {"name": "mysql", "image": f"localhost/host:{version}"}
         kube.patch("pods", "demo-2", {"spec": {"containers": [server]}})
 
-    set_image(NEW_VERSION)
+    set_image(INSTALLED)
     assert not approve(check_upgrade, *UPGRADE).goes_on
     assert run_step(check_upgrade, *UPGRADE).goes_on
     run_step(upgrade_cluster, *UPGRADE)
-    set_image(OLD_VERSION)
+    set_image(PREVIOUS)
     for step in (check_upgrade, upgrade_cluster):
         with pytest.raises(Refused, match=r"does not cover this: restart demo-2\."):
             run_step(step, *UPGRADE)

@@ -1,4 +1,4 @@
-"""Tests of upgrade-cluster on a real group. The servers always run 9.7.4, so any other upgrade rolls back."""
+"""Tests of upgrade-cluster on a real group. The servers keep their version, so an upgrade to another rolls back."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from steps.runbooks.upgrade_cluster.rollback import NAME, ROLLBACK_FAILED, set_v
 from steps.runbooks.upgrade_cluster.step import CheckUpgradeOutputs, check_upgrade
 from tests.help.cluster.group_kubelet import primary
 from tests.help.local.apiserver import object_of
+from tests.help.mysql.releases import AFTER_NEXT, INSTALLED, NEXT, NEXT_MAJOR, PREVIOUS, PREVIOUS_SERIES
 from tests.help.runbooks.upgrade import RUN, Platform, assert_settled, containers, pod_uids, upgrade
 from tests.help.runbooks.upgrade import platform as platform  # Imported as a pytest fixture.
 from tests.help.waiting import eventually
@@ -31,61 +32,63 @@ def check(version: str, **more: Any) -> CheckUpgradeOutputs:
 
 
 def ensure_upgraded(platform: Platform) -> None:
-    """Upgrade to 9.7.4 unless an earlier test has done so."""
-    if platform.version() != "9.7.4":
-        upgrade("9.7.4")
+    """Upgrade to the installed version unless an earlier test has done so."""
+    if platform.version() != INSTALLED:
+        upgrade(INSTALLED)
 
 
 def test_secondaries_are_upgraded_before_the_primary(platform: Platform) -> None:
-    assert check("9.7.4").goes_on
+    assert check(INSTALLED).goes_on
     before, old = pod_uids(platform), primary(platform.kube)
-    done = upgrade("9.7.4")
+    done = upgrade(INSTALLED)
     order = done.upgraded.split(",")
     assert sorted(order) == sorted(before) and order[-1] == old
-    assert (done.old_version, done.version) == ("9.7.3", "9.7.4")
+    assert (done.old_version, done.version) == (PREVIOUS, INSTALLED)
     assert done.new_primary == primary(platform.kube) != old
     after = pod_uids(platform)
     assert all(after[name] != before[name] for name in before)
-    assert_settled(platform.kube, "9.7.4")
-    assert not check("9.7.4").goes_on, "nothing is left to do"
-    upgrade("9.7.4")
+    assert_settled(platform.kube, INSTALLED)
+    assert not check(INSTALLED).goes_on, "nothing is left to do"
+    upgrade(INSTALLED)
     assert pod_uids(platform) == after, "a repeated upgrade restarts nothing"
 
 
 def test_missing_image_stops_at_the_first_server_and_rolls_back(platform: Platform) -> None:
     ensure_upgraded(platform)
     before, old = pod_uids(platform), primary(platform.kube)
-    with pytest.raises(StepError, match=r"mysql cannot get its image \(ErrImagePull: none\).*rolled back to 9\.7\.4"):
-        upgrade("9.7.6")
+    with pytest.raises(
+        StepError, match=rf"mysql cannot get its image \(ErrImagePull: none\).*rolled back to {INSTALLED}"
+    ):
+        upgrade(AFTER_NEXT)
     changed = {name for name, uid in pod_uids(platform).items() if uid != before[name]}
     assert len(changed) == 1 and old not in changed and primary(platform.kube) == old
-    assert_settled(platform.kube, "9.7.4")
+    assert_settled(platform.kube, INSTALLED)
 
 
 def test_server_version_that_differs_from_its_image_rolls_back(platform: Platform) -> None:
     ensure_upgraded(platform)
     before = pod_uids(platform)
     with pytest.raises(
-        StepError, match=r"reports version 9\.7\.4, although its image tag is 9\.7\.5.*rolled back to 9\.7\.4"
+        StepError, match=rf"reports version {INSTALLED}, although its image tag is {NEXT}.*rolled back to {INSTALLED}"
     ):
-        upgrade("9.7.5")
+        upgrade(NEXT)
     assert sum(uid != before[name] for name, uid in pod_uids(platform).items()) == 1
-    assert_settled(platform.kube, "9.7.4")
+    assert_settled(platform.kube, INSTALLED)
 
 
 def test_interrupted_upgrade_is_rolled_back_by_the_exit_handler(platform: Platform) -> None:
     ensure_upgraded(platform)
     kube = platform.kube
     chosen = max(set(platform.servers) - {primary(kube)})
-    before = {"version": "9.7.4", "target": "9.7.6", "back": "in place", "servers": {}}
+    before = {"version": INSTALLED, "target": AFTER_NEXT, "back": "in place", "servers": {}}
     cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock(RUN, NAME, cluster_lock.now(), before))
     pause_updates(kube, "demo")
-    set_version(kube, "demo", "9.7.6", None)
-    eventually(lambda: platform.version() == "9.7.6")
+    set_version(kube, "demo", AFTER_NEXT, None)
+    eventually(lambda: platform.version() == AFTER_NEXT)
     kube.evict(chosen)
-    eventually(lambda: tags(kube.servers("demo"), SERVER_CONTAINER).get(chosen) == "9.7.6", interval=0.2)
+    eventually(lambda: tags(kube.servers("demo"), SERVER_CONTAINER).get(chosen) == AFTER_NEXT, interval=0.2)
     roll_back_run.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
-    assert_settled(kube, "9.7.4")
+    assert_settled(kube, INSTALLED)
 
 
 @pytest.mark.parametrize("another_was_upgraded", [False, True])
@@ -95,13 +98,13 @@ def test_rollback_does_not_wait_for_a_dead_member(
     ensure_upgraded(platform)
     kube = platform.kube
     upgraded, dead = sorted(set(platform.servers) - {primary(kube)})
-    before = {"version": "9.7.4", "target": "9.7.5", "back": "in place", "servers": {}}
+    before = {"version": INSTALLED, "target": NEXT, "back": "in place", "servers": {}}
     lock = cluster_lock.ClusterLock(RUN, NAME, cluster_lock.now(), before)
     cluster_lock.acquire(kube, "demo", lock)
     pause_updates(kube, "demo")
-    set_version(kube, "demo", "9.7.5", None)
+    set_version(kube, "demo", NEXT, None)
     if another_was_upgraded:
-        kube.patch("pods", upgraded, {"spec": {"containers": containers("9.7.5")}})
+        kube.patch("pods", upgraded, {"spec": {"containers": containers(NEXT)}})
     kube.patch("pods", dead, {"status": {"podIP": None}}, subresource="status")
     with monkeypatch.context() as patch:
         patch.setattr(down_members, "STALL_SECONDS", 0.0)
@@ -109,21 +112,21 @@ def test_rollback_does_not_wait_for_a_dead_member(
     stored = cluster_lock.read(kube.cluster("demo"))
     paused = updates_paused(kube.get("statefulsets", "demo"))
     platform.report_running(dead)
-    assert f"rebuild-member -p cluster=demo -p member={dead}" in outcome and platform.version() == "9.7.4"
+    assert f"rebuild-member -p cluster=demo -p member={dead}" in outcome and platform.version() == INSTALLED
     assert outcome.startswith(ROLLBACK_FAILED) == paused == another_was_upgraded
     assert stored is not None and stored.waiting_for == ([dead] if another_was_upgraded else [])
     roll_back_run.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
-    assert_settled(kube, "9.7.4")
+    assert_settled(kube, INSTALLED)
 
 
 @pytest.mark.parametrize(
     ("version", "more", "message"),
     [
-        ("9.6.0", {}, "is a downgrade"),
-        ("9.7.3", {}, "downgrade: 9.7.3 is older than 9.7.4"),
-        ("10.0.0", {}, "series: 10.0.0 is in a different series"),
-        ("9.7.5", {"backup_max_age": "24h"}, "no bucket is configured"),
-        ("9.7.5", {"measure": True}, "no Router is ready"),
+        (PREVIOUS_SERIES, {}, "is a downgrade"),
+        (PREVIOUS, {}, f"downgrade: {PREVIOUS} is older than {INSTALLED}"),
+        (NEXT_MAJOR, {}, f"series: {NEXT_MAJOR} is in a different series"),
+        (NEXT, {"backup_max_age": "24h"}, "no bucket is configured"),
+        (NEXT, {"measure": True}, "no Router is ready"),
     ],
 )
 def test_unsafe_upgrade_is_refused_before_any_change(
@@ -145,19 +148,21 @@ def test_operator_version_comes_from_the_deployment_before_the_annotation(platfo
     kube = platform.kube
     kube.create("namespaces", object_of("Namespace", "operators-place"))
     operators = kube.within("operators-place")
-    kube.annotate("innodbclusters", "demo", {"mysql.oracle.com/mysql-operator-version": "9.1.0-2.2.2"})
+    kube.annotate("innodbclusters", "demo", {"mysql.oracle.com/mysql-operator-version": f"{PREVIOUS_SERIES}-2.2.2"})
     try:
-        with pytest.raises(Refused, match=r"operator: the operator version is 9\.1\.0-2\.2\.2.*accept=operator"):
-            check("9.7.5")
-        assert check("9.7.5", accept="operator").goes_on
-        image = "registry/mysql/community-operator:9.7.5-2.2.9"
+        with pytest.raises(
+            Refused, match=rf"operator: the operator version is {PREVIOUS_SERIES}-2\.2\.2.*accept=operator"
+        ):
+            check(NEXT)
+        assert check(NEXT, accept="operator").goes_on
+        image = f"registry/mysql/community-operator:{NEXT}-2.2.9"
         template = {
             "metadata": {"labels": {"a": "b"}},
             "spec": {"containers": [{"name": "mysql-operator", "image": image}]},
         }
         spec = {"selector": {"matchLabels": {"a": "b"}}, "template": template}
         operators.create("deployments", object_of("Deployment", "mysql-operator", "apps/v1", spec=spec))
-        assert check("9.7.5").goes_on
+        assert check(NEXT).goes_on
     finally:
         kube.annotate("innodbclusters", "demo", {"mysql.oracle.com/mysql-operator-version": None})
         kube.delete("namespaces", "operators-place")
@@ -167,6 +172,6 @@ def test_upgrade_is_refused_if_another_workflow_holds_the_lock(platform: Platfor
     cluster_lock.acquire(platform.kube, "demo", cluster_lock.ClusterLock("another", "crash", cluster_lock.now()))
     try:
         with pytest.raises(Refused, match="locked by workflow 'another'"):
-            upgrade("9.7.5")
+            upgrade(NEXT)
     finally:
         cluster_lock.release(platform.kube, "demo", "another")

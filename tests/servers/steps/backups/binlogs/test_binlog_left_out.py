@@ -8,7 +8,7 @@ from steps.backups.binlogs.archive.piece_file import open_piece
 from steps.core.errors import Refused
 from tests.help.backups.binlogs import sql
 from tests.help.backups.recovery import recover_into
-from tests.help.mysql.features import if_feature
+from tests.help.mysql.features import has_feature
 from tests.help.mysql.group import ROOT
 from tiphys.binlogs.summary import summarize
 from tiphys.local.mysql import packages
@@ -89,7 +89,8 @@ def test_broken_views_stale_grants_and_tablespaces_need_no_second_run(source, co
     )
     source.commit("CREATE TABLE app.archive (id INT PRIMARY KEY, tablespace INT) TABLESPACE cold")
     source.commit("--\nCREATE TABLE app.base (id INT PRIMARY KEY)", "DROP TABLE IF EXISTS app.repaired")
-    source.commit(*if_feature("CREATE VIEW IF NOT EXISTS", "CREATE VIEW IF NOT EXISTS app.repaired AS SELECT 2"))
+    if has_feature("CREATE VIEW IF NOT EXISTS"):
+        source.commit("CREATE VIEW IF NOT EXISTS app.repaired AS SELECT 2")
     source.commit("ALTER VIEW app.repaired AS SELECT 3")
     assert recover_into(copy, source).verdict == "complete"
     assert tables(copy) == ["app.archive", "app.base", "app.repaired"]
