@@ -8,19 +8,20 @@ from typing import TypeVar
 from steps.runbooks.undo_transaction.step import undo_transaction
 
 Function = TypeVar("Function")
+_COMMON = ("namespace", "cluster", "workflow", "gtid", "on_conflict", "rows_per_second", "batch_rows", "history")
 _SCOPE = ("level", "tables")
 
 
 def undo_options(function: Function) -> Function:
-    return _with_options(function, of_scope=False)
+    return _with_options(function, _COMMON)
 
 
 def scope_options(function: Function) -> Function:
-    return _with_options(function, of_scope=True)
+    return _with_options(function, _SCOPE)
 
 
-def _with_options(function: Function, *, of_scope: bool) -> Function:
-    options = [copy(each) for each in undo_transaction.params if (each.name in _SCOPE) == of_scope]
+def _with_options(function: Function, names: tuple[str, ...]) -> Function:
+    options = [copy(each) for each in undo_transaction.params if each.name in names]
     # click collects a function's options in this list, last option first.
     vars(function).setdefault("__click_params__", []).extend(reversed(options))
     return function

@@ -14,4 +14,4 @@ def show(
 ) -> None:
     """Display a run, given the latest log line of each running step and the error of each failed step."""
     latest = {node: StepMessage("", text) for node, text in lines.items()}
-    current(self, workflow, SimpleNamespace(latest=latest, errors=said))
+    current(self, workflow, SimpleNamespace(latest=latest, errors=said, new_notices=list))

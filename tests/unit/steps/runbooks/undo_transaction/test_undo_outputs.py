@@ -47,4 +47,5 @@ def test_run_without_s3_leaves_no_artifacts_for_argo_to_upload(monkeypatch, tmp_
 
 def test_released_decorators_declare_the_options_of_the_step():
     command = click.command("undo")(undo_options(scope_options(lambda **_: None)))
-    assert [each.name for each in command.params] == [each.name for each in undo_transaction.params]
+    # A released function has no parameter for an option that was added later.
+    assert [*(each.name for each in command.params), "accept"] == [each.name for each in undo_transaction.params]
