@@ -10,10 +10,12 @@ from pathlib import Path
 import pytest
 
 from tests.help.programs.needed_programs import require
+from tiphys.local.innodbcluster.names import ROUTER_IMAGE, SERVER_IMAGE
 from tiphys.local.mysql import debian_packages
 from tiphys.local.mysql import packages as mysql_packages
 from tiphys.local.mysql.debian_packages import DownloadFailed, Source, archive_sources, one_line_sources, stanza_sources
 from tiphys.local.mysql.packages import MySQLUnavailable
+from tiphys.local.mysql.versions import resolve
 
 STANZAS = """\
 # A comment before.
@@ -201,8 +203,9 @@ def test_packages_are_fetched_only_from_a_signed_archive(tmp_path: Path, monkeyp
 
 
 def test_every_program_runs() -> None:
-    mysql = mysql_packages.ensure()
-    for name in ("mysqld", "mysqlrouter"):
+    version = mysql_packages.ensure().version
+    for name, image in (("mysqld", SERVER_IMAGE), ("mysqlrouter", ROUTER_IMAGE)):
+        mysql = resolve(f"{image}:{version}").mysql
         ran = subprocess.run(
             mysql.command(name, "--version"), capture_output=True, text=True, env=dict(mysql.environment), check=True
         )
@@ -215,6 +218,7 @@ def test_every_program_runs() -> None:
 def test_concurrent_processes_create_one_template_and_copies_have_no_uuid(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.delenv(mysql_packages.SERIES, raising=False)
     mysql = mysql_packages.ensure()
     cache = tmp_path / "cache"
     cache.mkdir()
