@@ -16,7 +16,7 @@ from tiphys.local.containers.rundir import short_link
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.names import AWS_FOLDER
 from tiphys.local.mysql.installation import MySQL, MySQLUnavailable
-from tiphys.local.mysql.versions import FOLDER, folder, resolve
+from tiphys.local.mysql.versions import FOLDER, folder, resolve, resolve_router
 from tiphys.local.process.launch import Launch, LaunchError
 from tiphys.local.process.settings import cache_folder
 
@@ -39,8 +39,9 @@ def launch(container: dict[str, Any], pod: dict[str, Any], mounts: dict[str, Pat
         return _helper("sidecar", pod, home, str(_socket(_mount(mounts, container, "/var/run/mysqld"))))
     if image not in (names.ROUTER_IMAGE, names.SERVER_IMAGE):
         raise LaunchError(f"container {container['name']!r}: image {container['image']!r} is not supported")
+    resolve_image = resolve_router if image == names.ROUTER_IMAGE else resolve
     try:
-        chosen = resolve(str(container["image"]))
+        chosen = resolve_image(str(container["image"]))
     except MySQLUnavailable as error:
         raise LaunchError(str(error), reason="ErrImagePull") from error
     if image == names.ROUTER_IMAGE:

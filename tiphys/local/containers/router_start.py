@@ -18,7 +18,7 @@ from tiphys.local.innodbcluster.metadata import SCHEMA, router_id
 from tiphys.local.innodbcluster.spec import parse
 from tiphys.local.innodbcluster.sql import Session, SqlError
 from tiphys.local.mysql.installation import MySQL
-from tiphys.local.mysql.versions import resolve
+from tiphys.local.mysql.versions import resolve_router
 
 
 def configuration(
@@ -133,7 +133,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     while awaits_registration(addresses, router_account, number):
         log_event("waiting", reason="the operator has not added this Router to the cluster metadata yet")
         time.sleep(0.5)
-    mysql = resolve(arguments.image).mysql
+    mysql = resolve_router(arguments.image).mysql
     config = Path(os.environ["TIPHYS_ROOT"]) / names.ROUTER_CONFIG
     folder = config.parent
     folder.mkdir(exist_ok=True, parents=True, mode=0o700)

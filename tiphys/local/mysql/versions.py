@@ -16,7 +16,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tiphys.local.innodbcluster.names import ROUTER_IMAGE
 from tiphys.local.mysql import conda_packages
 from tiphys.local.mysql.installation import MySQL, MySQLUnavailable, distribution, unpacked
 from tiphys.local.mysql.packages import SERIES, provided
@@ -113,12 +112,13 @@ def choose(image: str, available: Sequence[MySQL]) -> Choice:
     )
 
 
-def choose_router(image: str, available: Sequence[MySQL]) -> Choice:
+def resolve_router(image: str) -> Choice:
     """Select the installation to run for a Router image. A Router also works with servers of older releases.
 
     Raises:
         MySQLUnavailable: The tag's series is not installed, or no Router of that or a later release is.
     """
+    available = installed()
     chosen = choose(image, available)
     if chosen.mysql.has_router:
         return chosen
@@ -139,8 +139,7 @@ def resolve(image: str) -> Choice:
     Raises:
         MySQLUnavailable: No installed version matches the image.
     """
-    is_router = image.startswith(f"{ROUTER_IMAGE}:")
-    return choose_router(image, installed()) if is_router else choose(image, installed())
+    return choose(image, installed())
 
 
 def default_version() -> str:

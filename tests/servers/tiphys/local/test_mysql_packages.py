@@ -10,12 +10,11 @@ from pathlib import Path
 import pytest
 
 from tests.help.programs.needed_programs import require
-from tiphys.local.innodbcluster.names import ROUTER_IMAGE, SERVER_IMAGE
 from tiphys.local.mysql import debian_packages
 from tiphys.local.mysql import packages as mysql_packages
 from tiphys.local.mysql.debian_packages import DownloadFailed, Source, archive_sources, one_line_sources, stanza_sources
 from tiphys.local.mysql.packages import MySQLUnavailable
-from tiphys.local.mysql.versions import resolve
+from tiphys.local.mysql.versions import resolve, resolve_router
 
 STANZAS = """\
 # A comment before.
@@ -204,8 +203,8 @@ def test_packages_are_fetched_only_from_a_signed_archive(tmp_path: Path, monkeyp
 
 def test_every_program_runs() -> None:
     version = mysql_packages.ensure().version
-    for name, image in (("mysqld", SERVER_IMAGE), ("mysqlrouter", ROUTER_IMAGE)):
-        mysql = resolve(f"{image}:{version}").mysql
+    for name, resolve_image in (("mysqld", resolve), ("mysqlrouter", resolve_router)):
+        mysql = resolve_image(f"image:{version}").mysql
         ran = subprocess.run(
             mysql.command(name, "--version"), capture_output=True, text=True, env=dict(mysql.environment), check=True
         )
