@@ -18,6 +18,7 @@ from steps.core.errors import Temporary
 from steps.runbooks.undo_transaction.report import write_reports
 from steps.runbooks.undo_transaction.server import Server
 from tests.help.backups.binlogs import purge, sql
+from tests.help.mysql.features import require_feature
 from tests.help.mysql.group import GROUP, ROOT
 from tests.help.runbooks.undo import commit, logs_cascades, run_undo, state, work_tables
 from tests.help.runbooks.undo_cases import CASES, ITEMS, family, typed
@@ -203,8 +204,7 @@ def test_rows_return_exactly_and_the_undo_can_be_undone(source, case):
 
 @soak
 def test_vectors_return_exactly(source):
-    if sql(source.primary, "SELECT @@version LIKE '8.%'")[0][0]:
-        pytest.skip("VECTOR needs MySQL 9")
+    require_feature("VECTOR")
     assert_undone_and_redone(source, *typed("VECTOR(300)", "STRING_TO_VECTOR('[0.1, -3e38]')", "X'0000803F'"))
 
 
