@@ -54,3 +54,6 @@ subjects:
   - kind: ServiceAccount
     name: tiphys-upgrades
     namespace: tiphys
+  - kind: ServiceAccount
+    name: tiphys-verifications
+    namespace: tiphys

@@ -94,7 +94,7 @@ ACCOUNTS_BY_MODULE = {
     "drills/faults/fault.py": [RUNBOOKS],
     "drills/workload/app_endpoint.py": [SET_RESOURCES, RUNBOOKS],
     "drills/target.py": [RUNBOOKS],
-    "orchestration/rollback/step.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS],
+    "orchestration/rollback/step.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, VERIFICATIONS],
     "drills/workload/verification.py": [SET_RESOURCES, RUNBOOKS, UPGRADES],
     "drills/stop_drills.py": [GAME_DAYS, REAP],
     "orchestration/inspection/triggers.py": [RUNBOOKS],

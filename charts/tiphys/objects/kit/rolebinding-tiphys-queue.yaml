@@ -44,3 +44,6 @@ subjects:
   - kind: ServiceAccount
     name: tiphys-upgrades
     namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-verifications
+    namespace: '@NAMESPACE@'
