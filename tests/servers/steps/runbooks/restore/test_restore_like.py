@@ -29,6 +29,7 @@ from steps.runbooks.verify_backup.prepare import read_manifest, with_manifest
 from tests.help.backups.sample_dump import SAMPLE_DUMP
 from tests.help.cluster.chart_cluster import RESOURCES, certificate, chart_cluster, placement
 from tests.help.drills.journal import make_book
+from tests.help.mysql.releases import INSTALLED
 
 PLAIN, ENCRYPTED = "shop-20261121-163000", "shop-20261121-163001"
 KEY = {"TIPHYS_BACKUP_KEY": base64.b64encode(bytes(32)).decode()}
@@ -249,5 +250,5 @@ def test_scratch_cluster_of_a_deleted_source_uses_its_account_only_if_that_is_sa
     order = with_manifest(order, read_manifest(bucket, backup_prefix(name) + MANIFEST, name))
     spec = create_or_resume(kube, order, "run")["spec"]
     assert spec.get("serviceAccountName") == ("shop-sa" if encrypted and dependencies else None)
-    assert (spec["version"], spec["mycnf"]) == ("9.7.4", chart_cluster()["spec"]["mycnf"])
+    assert (spec["version"], spec["mycnf"]) == (INSTALLED, chart_cluster()["spec"]["mycnf"])
     assert spec["datadirVolumeClaimTemplate"]["resources"]["requests"]["storage"] == "200Gi"
