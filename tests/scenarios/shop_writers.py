@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.divergence import compare_members
@@ -96,7 +97,9 @@ class Shop:
         def found():
             listed = self.platform.tiphys("binlogs", "list", "-c", self.cluster, *options)
             transactions = json.loads(listed.stdout)["transactions"] if listed.returncode == 0 else []
-            return [item for item in transactions if (item["statement"] or "").startswith(verb)]
+            # The command reads the members' own binlogs until the archiver has written its first piece.
+            archived = [item for item in transactions if item["history"] != LIVE_HISTORY]
+            return [item for item in archived if (item["statement"] or "").startswith(verb)]
 
         return eventually(found, f"{verb} to be archived", interval=1)[-1]
 
