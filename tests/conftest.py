@@ -103,7 +103,7 @@ class WholeRun:
         note_skip(report)
         if report.outcome == "rerun" and (noted := os.environ.get("TIPHYS_RERUNS")):
             with Path(noted).open("a") as file:
-                file.write(f"{report.nodeid}\n")
+                file.write(f"{report.nodeid} {_cause(report)}\n")
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         note_skip(report)
@@ -122,6 +122,13 @@ class WholeRun:
             print(f"\nKilled processes that tests left behind: {names}")
             if session.exitstatus == pytest.ExitCode.OK:
                 session.exitstatus = pytest.ExitCode.TESTS_FAILED
+
+
+def _cause(report: pytest.TestReport) -> str:
+    """Return the location and the message of a failure on one line, for readers who see only the end of a CI log."""
+    crash = getattr(report.longrepr, "reprcrash", None)
+    text = f"{Path(crash.path).name}:{crash.lineno}: {crash.message}" if crash else report.longreprtext
+    return " ".join(text.split())[:500]
 
 
 def _started_by(session: pytest.Session) -> dict[int, str]:

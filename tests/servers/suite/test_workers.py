@@ -28,4 +28,5 @@ def test_rerun_is_counted_once_and_leftover_process_fails_the_run(tmp_path: Path
     done = subprocess.run(command, capture_output=True, text=True, timeout=240, cwd=tmp_path, env=environment)
     assert "2 passed" in done.stdout and "(sleep 300 )" in done.stdout, done.stdout + done.stderr
     assert done.returncode == 1
-    assert (tmp_path / "reruns").read_text() == "test_it.py::test_passes_the_second_time\n"
+    [rerun] = (tmp_path / "reruns").read_text().splitlines()
+    assert rerun.startswith("test_it.py::test_passes_the_second_time test_it.py:5: assert 1 == 2")
