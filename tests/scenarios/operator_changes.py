@@ -83,6 +83,10 @@ class Changes:
         if event.get("type") == "Error":
             self._add(event, f"event {event['reason']}: {event['message']}")
 
+    def primaries(self) -> list[str]:
+        """Return the pods that were last seen with the label of a primary."""
+        return [name for name, known in list(self._known.items()) if known.get("role") == "PRIMARY"]
+
     def follow(self, order: Sequence[str], since: int) -> tuple[str, list[str]]:
         """Check that the patterns in `order` match recorded lines in sequence, starting at index `since`.
 

@@ -72,6 +72,8 @@ def test_crash_drill_measures_client_downtime_and_loses_no_write(
 ) -> None:
     before = topology(platform, cluster).primary
     assert before is not None
+    # After an earlier test has stopped a primary, the label of its successor can be a minute late.
+    wait_for(lambda: changes.primaries() == [before.pod], "the operator to label the primary")
     since = len(changes.lines)
     done = platform.run(
         "failover-drill",
