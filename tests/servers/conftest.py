@@ -47,9 +47,11 @@ __all__ = [
 HERE = Path(__file__).parent
 LONGEST = (
     "three_members",
+    "one_member-2",
+    "one_member-3",
+    "second_server",
     "one_member-0",
     "one_member-1",
-    "second_server",
     "test_check_faults",
     "test_drill_abort",
     "test_operator_quorum_servers",
@@ -68,7 +70,7 @@ def group_of(path: Path, fixtures: set[str]) -> str:
     if "three_members" in fixtures:
         return "three_members"
     if "one_member" in fixtures:
-        return f"one_member-{zlib.crc32(path.stem.encode()) % 2}"
+        return f"one_member-{zlib.crc32(path.stem.encode()) % 4}"
     return "second_server" if "second_server" in fixtures else path.stem
 
 
