@@ -59,7 +59,7 @@ MAX_REASON_LENGTH = 1000
 """Maximum length of a termination message. The kubelet cuts off the start of messages over 4,096 bytes."""
 
 Role = Literal["preflight", "change"]
-"""A step that precedes the run's first change and only reads, or a step that runs a `Change`."""
+"""A step that precedes the run's first change and only reads, or the step that makes the change."""
 
 _APPROVAL_CHECK = "steps.cluster.policy.protection:stops_for_approval"
 """The check that a template can request for any step. It is loaded by name, because it needs a Kubernetes client."""

@@ -11,15 +11,18 @@ from __future__ import annotations
 import os
 import threading
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import asdict, fields
 
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, SERVER_PORT, require_verified_router, session
 from steps.cluster import ledger as ledger_table
-from steps.cluster.locks import cluster_lock
+from steps.cluster.client import Kube
+from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.hold import acquire_lock
-from steps.core.errors import Refused
+from steps.core.errors import Refused, StepError
 from steps.core.log import log
+from steps.core.outputs import report_unchanged
 from steps.drills.abort_limits import AbortLimits, KillSwitch, StopReason, last_acknowledged, recovery_timeout
 from steps.drills.faults.evidence import Evidence, Proof, Target
 from steps.drills.faults.fault import Fault, FaultContext
@@ -53,6 +56,18 @@ WRITES_SECONDS = 0.25
 
 APPLICATION_SECONDS = 30.0
 """Extra time for the application to recover once the group has recovered. A longer outage is reported as ongoing."""
+
+
+@contextmanager
+def reporting_refusal(kube: Kube, workflow: str) -> Iterator[None]:
+    """Spare a drill its exit handler if it is refused without the cluster lock, such as after an approval."""
+    try:
+        yield
+    except Refused:
+        with suppress(StepError):  # If the journal cannot be read, the exit handler runs.
+            if journal.find(kube, workflow) is None:
+                report_unchanged()
+        raise
 
 
 def run_drill(

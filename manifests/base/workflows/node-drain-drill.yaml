@@ -689,6 +689,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/end
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
           - name: asks-approval
             valueFrom:
               default: "false"

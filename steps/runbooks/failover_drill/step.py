@@ -20,7 +20,7 @@ from steps.drills import options as drill_options
 from steps.drills.faults.registry import get_fault
 from steps.drills.guards import describe_plan, read_facts, require_safe
 from steps.drills.measurement import MeasureOutputs, save_outputs
-from steps.drills.run import run_drill
+from steps.drills.run import reporting_refusal, run_drill
 from steps.drills.target import choose_target, require_preconditions
 from steps.drills.workload.app_endpoint import find_app_endpoint
 from steps.drills.workload.http_clients import require_answers
@@ -48,7 +48,7 @@ class FailoverMeasureOptions(drill_options.MeasureOptions, FailoverOptions):
     hold_seconds: float = option_field(drill_options.hold)
 
 
-@step("drill-measure")
+@step("drill-measure", "change")
 def drill_measure(options: FailoverMeasureOptions) -> MeasureOutputs:
     """Inject the fault and measure its impact on clients.
 
@@ -58,9 +58,10 @@ def drill_measure(options: FailoverMeasureOptions) -> MeasureOutputs:
     approved_plan.require_covered(options.scope)
     stop_reason = stop_on_sigterm()
     kube = client.connect(options.namespace)
-    facts, context = read_facts(kube, options.cluster, options.workflow, allow_outage=options.allow_outage)
-    fault = get_fault(options.fault, survivor=options.survivor)
-    return save_outputs(run_drill(options, facts, context, fault, stop_reason))
+    with reporting_refusal(kube, options.workflow):
+        facts, context = read_facts(kube, options.cluster, options.workflow, allow_outage=options.allow_outage)
+        fault = get_fault(options.fault, survivor=options.survivor)
+        return save_outputs(run_drill(options, facts, context, fault, stop_reason))
 
 
 @dataclass(frozen=True)

@@ -27,7 +27,7 @@ from steps.drills.faults.drain.spread import separate_members
 from steps.drills.guards import read_facts, require_safe
 from steps.drills.measurement import MeasureOutputs, save_outputs
 from steps.drills.options import DrillOptions, MeasureOptions
-from steps.drills.run import run_drill
+from steps.drills.run import reporting_refusal, run_drill
 from steps.drills.workload.app_endpoint import find_app_endpoint
 from steps.drills.workload.http_clients import require_answers
 from steps.runbooks.node_drain_drill import options as drain_options
@@ -69,7 +69,7 @@ class DrainMeasureOptions(MeasureOptions, NodeDrainOptions):
     spread_members: bool = option_field(drain_options.spread)
 
 
-@step("drain-measure")
+@step("drain-measure", "change")
 def drain_measure(options: DrainMeasureOptions) -> MeasureOutputs:
     """Drain a member's node, uncordon it after hold-seconds, and measure the impact on clients.
 
@@ -79,14 +79,15 @@ def drain_measure(options: DrainMeasureOptions) -> MeasureOutputs:
     requested = options.requested()
     stop_reason = stop_on_sigterm()
     kube = client.connect(options.namespace)
-    facts, context = read_facts(kube, options.cluster, options.workflow)
     if not os.environ.get("TIPHYS_WORKFLOW"):
         seconds = options.timeout_seconds + options.hold_seconds + options.eviction_seconds
         expires = datetime.now(UTC) + timedelta(hours=1, seconds=seconds)
         requested = replace(requested, expires=expires.isoformat(timespec="seconds"))
-    inventory = inspect_node(kube, options.cluster, facts.topology, requested)
-    approved_plan.require_covered(scope(inventory))
-    measurement = run_drill(options, facts, context, DrainNode(inventory, requested), stop_reason)
+    with reporting_refusal(kube, options.workflow):
+        facts, context = read_facts(kube, options.cluster, options.workflow)
+        inventory = inspect_node(kube, options.cluster, facts.topology, requested)
+        approved_plan.require_covered(scope(inventory))
+        measurement = run_drill(options, facts, context, DrainNode(inventory, requested), stop_reason)
     for name in ("survivor", "allow_outage"):
         measurement.parameters.pop(name, None)
     measurement.parameters |= {

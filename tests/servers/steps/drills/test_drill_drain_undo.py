@@ -19,12 +19,14 @@ from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.policy import approved_plan
 from steps.core.errors import BadParameters, Refused, StepError
+from steps.core.outputs import UNCHANGED
 from steps.drills.faults.drain.fault import DrainNode, uncordon_all
 from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
 from steps.drills.faults.drain.plan import scope
 from steps.drills.faults.evidence import Target
 from steps.drills.faults.fault import FaultContext
 from steps.drills.guards import refusals
+from steps.runbooks.failover_drill import step as failover
 from steps.runbooks.node_drain_drill import step
 from steps.runbooks.reap.step import reap
 from tests.help import PROJECT
@@ -130,6 +132,26 @@ def test_approval_covers_more_pods_but_no_other_node_or_loss(kube, monkeypatch, 
     add_pod("debug", [])
     with pytest.raises(Refused, match="that is not recreated, .* that loses the data in its emptyDir data"):
         drain()
+
+
+@pytest.mark.parametrize("is_locked", [False, True])
+@pytest.mark.parametrize(
+    ("module", "command", "options"),
+    [(step, step.drain_measure, {}), (failover, failover.drill_measure, {"fault": "crash"})],
+    ids=["drain", "failover"],
+)
+def test_refused_drill_needs_its_exit_handler_only_if_it_has_the_lock(
+    kube, monkeypatch, tmp_path, module, command, options, is_locked
+):
+    monkeypatch.setattr(module, "read_facts", Mock(side_effect=Refused("no")))
+    monkeypatch.setenv("TIPHYS_WORKFLOW", "run-1")
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+    if is_locked:
+        journal.add(kube, "demo", cluster_lock.ClusterLock("run-1", "crash", cluster_lock.now()))
+    with pytest.raises(Refused):
+        command.call(namespace="tiphys", cluster="demo", workflow="run-1", **options)
+    journal.remove(kube, "run-1")
+    assert (tmp_path / UNCHANGED).exists() != is_locked
 
 
 @pytest.mark.parametrize(
