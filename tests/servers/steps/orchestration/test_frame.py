@@ -181,6 +181,20 @@ def test_approval_covers_only_the_plan_that_was_shown(kube, run, color_meanwhile
     assert (color_of(kube), holders(kube)) == (color, [])
 
 
+def test_new_run_that_a_refusal_after_an_approval_advises_succeeds(kube, run):
+    def approval():
+        asked = run(**{protection.CAN_ASK: "true"}).outputs
+        return {protection.APPROVED_AT: cluster_lock.now(), approved_plan.VARIABLE: asked[approved_plan.REQUESTED]}
+
+    kube.patch_cluster("demo", {"metadata": {"labels": {"tiphys.dev/protected": "on"}}})
+    outdated = approval()
+    set_color(kube, "green")
+    refused = run(**{protection.CAN_ASK: "true"}, **outdated)
+    assert "Submit the runbook again, and approve its new plan" in refused.stderr
+    assert run(**{protection.CAN_ASK: "true"}, **approval()).exit_code == 0
+    assert (color_of(kube), holders(kube)) == ("blue", [])
+
+
 class RollbackClock(FastClock):
     """A clock during whose third sleep the other run releases its lock."""
 
