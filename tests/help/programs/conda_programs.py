@@ -18,7 +18,6 @@ PACKAGES = {
     "minio": ("minio-server", "2025.01.20.14.49.07"),
 }
 """The package that contains each program, and its version."""
-REQUIREMENTS = Path(__file__).with_name("requirements-rattler.txt")
 _WITH_RATTLER = """
 import asyncio, pathlib, sys, rattler
 
@@ -62,10 +61,7 @@ def _download(package: str, work: Path) -> Path:
             micromamba, "create", "--yes", "--quiet", "-p", prefix, "--override-channels", "-c", "conda-forge", package
         )
     else:
-        python = work / "venv" / "bin" / "python"
-        _run(sys.executable, "-m", "venv", work / "venv")
-        _run(python, "-m", "pip", "install", "--quiet", "--only-binary=:all:", "--require-hashes", "-r", REQUIREMENTS)
-        _run(python, "-c", _WITH_RATTLER, package, prefix, work / "cache")
+        _run(sys.executable, "-c", _WITH_RATTLER, package, prefix, work / "cache")
     return prefix
 
 
