@@ -6,11 +6,10 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from steps.backups.binlogs.archive.documents import iso
-from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.binlog.rows import ROW_EVENTS
 from steps.clients.mysql.name_pattern import suggestion
-from steps.core.report.text import counted, join_names
+from steps.core.report.text import counted
 from tiphys.binlogs.remedies import command_lines
 from tiphys.binlogs.shortlist import Omitted, Shortlist
 from tiphys.binlogs.summary import Change, Summary
@@ -72,21 +71,6 @@ def list_lines(shortlist: Shortlist, window: Window, tables: Sequence[str]) -> I
             yield "The largest transactions of each table and kind of change are shown first,"
             yield "alternating with unusual ones. To see others, use --table, --kind, --key,"
             yield "--column, --unusual, a shorter --window or a higher --limit."
-
-
-def cascade_warnings(summaries: Sequence[Summary]) -> list[str]:
-    """Return a warning if the transactions may have changed child rows that the binary log does not have."""
-    names = sorted(
-        {str(name) for summary in summaries for name in summary.cascading if name.schema not in SYSTEM_SCHEMAS}
-    )
-    if not names:
-        return []
-    warning = (
-        f"A delete or a key change in {join_names(names)} may have cascaded to child rows. The server did not log such "
-        "rows, so they cannot be shown. To count and restore them, undo-transaction needs a backup from before the "
-        "transaction."
-    )
-    return [warning]
 
 
 def restore_lines(shortlist: Shortlist, cluster: str, options: str, program: str = "tiphys") -> Iterator[str]:

@@ -15,6 +15,7 @@ from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from tiphys.binlogs.cascades import CascadeWarnings
 from tiphys.binlogs.ddl_log import Place
 from tiphys.binlogs.definitions import Definitions
 from tiphys.binlogs.live import LiveServer
@@ -60,6 +61,7 @@ class Sources:
         self._api, self._name, self._archive, self._archive_problem = api, name, archive, archive_problem
         self._cluster_problem, self._finders = "", dict[str, LayoutFinder]()
         self.damage = archive.damage if archive else []
+        self.cascades = CascadeWarnings(lambda: self._members)
         if archive:
             archive.fallback = self._live_layout
         self._is_behind = True

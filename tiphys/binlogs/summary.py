@@ -10,7 +10,7 @@ from typing import NamedTuple, Protocol
 from steps.backups.binlogs.statements.query_event import read_query
 from steps.clients.mysql.binlog.events import HEADER, QUERY, BinlogReader, Event, Transaction, packed_integer
 from steps.clients.mysql.binlog.payload import plain_events
-from steps.clients.mysql.binlog.row_images import has_referenced_table, may_cascade_unlogged, read_rows
+from steps.clients.mysql.binlog.row_images import may_cascade_unlogged, read_rows
 from steps.clients.mysql.binlog.rows import ROW_EVENTS, TABLE_ID, TABLE_MAP, TableMap, count_rows, read_table_map
 from steps.clients.mysql.gtid import Gtid
 from steps.clients.mysql.tokens import Name
@@ -38,7 +38,7 @@ class Summary:
         damaged: The tables that the transaction drops, truncates, alters or renames, or the schema that it drops.
         incomplete: Whether a row image lacks columns.
         updated: For each updated table, the positions of the columns that changed in its first row.
-        cascading: The tables whose changes may have cascaded to child rows that were not logged.
+        cascading: The changes for which the server would not have logged a cascade to child rows.
     """
 
     gtid: Gtid
@@ -49,7 +49,7 @@ class Summary:
     damaged: list[Name] = field(default_factory=list)
     incomplete: bool = False
     updated: dict[Change, tuple[int, ...]] = field(default_factory=dict)
-    cascading: set[Name] = field(default_factory=set)
+    cascading: set[Change] = field(default_factory=set)
 
 
 class RowConsumer(Protocol):
@@ -99,8 +99,8 @@ def _add_rows(
     before, rows = summary.changes.get(change, 0), count_rows(event, table, checksum_bytes)
     summary.changes[change] = None if before is None or rows is None else before + rows
     summary.incomplete |= not _has_all_columns(event)
-    if may_cascade_unlogged(event) and has_referenced_table(table_map):
-        summary.cascading.add(change.name)
+    if may_cascade_unlogged(event):
+        summary.cascading.add(change)
     if change.kind == "update" and before == 0 and rows and not event.rest:
         summary.updated[change] = tuple(next(read_rows(event, table, checksum_bytes)).changed)
     if consumer:

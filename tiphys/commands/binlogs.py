@@ -21,7 +21,7 @@ from tiphys.errors import ToolError
 if TYPE_CHECKING:
     from tiphys.binlogs.remedies import Remedy
     from tiphys.binlogs.row_search import RowSearch
-    from tiphys.binlogs.summary import Summary
+    from tiphys.binlogs.summary import Change, Summary
 
 _json = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 _name = click.option(
@@ -122,8 +122,8 @@ def list_transactions(
     compared with some rows.
     """
     from steps.clients.mysql.binlog.files import LIVE_HISTORY
-    from tiphys.binlogs.filters import parse_kinds
-    from tiphys.binlogs.listing import cascade_warnings, list_document, list_lines, restore_lines
+    from tiphys.binlogs.filters import ChangeFilter, parse_kinds
+    from tiphys.binlogs.listing import list_document, list_lines, restore_lines
     from tiphys.binlogs.live import LiveServer
     from tiphys.binlogs.matches import Matches
     from tiphys.binlogs.remedies import Remedy, archive_note, remedies, shell_word, submit_words
@@ -137,11 +137,13 @@ def list_transactions(
         raise click.UsageError("--gtids cannot be combined with --json or --unusual.")
     rows, live = _row_search(tables, kinds, keys, 0, columns), LiveServer(cluster, name, mysql) if mysql else None
     matches = Matches()
+    cascading: set[Change] = set()
     with open_sources(cluster, name, endpoint, live) as sources:
         window = parse_window(sources.end, now=None, **period)
         shortlist = Shortlist(limit, window.focus, tables, parse_kinds(kinds), unusual)
 
         def add(summary: Summary) -> None:
+            cascading.update(summary.cascading)
             hits = rows.hits if keys or columns else None
             if keys and not columns and summary.damaged:
                 # TRUNCATE and DROP match any `--key`, because they remove all rows without logging row events.
@@ -152,7 +154,8 @@ def list_transactions(
         warnings = sources.search(window, add, rows if keys or columns else None)
     _require_columns(rows)
     shown, options = shortlist.result()[0], _given_options("kubeconfig", "namespace")
-    warnings = [*warnings, *cascade_warnings(shown)]
+    warnings += sources.cascades.about_shown(shown)
+    warnings += sources.cascades.about_hidden(cascading, ChangeFilter(tables, parse_kinds(kinds)))
     target = [f"-c {shell_word(name)}", *_given_options("kubeconfig", "namespace", "endpoint", "mysql")]
     selection = {"table": tables, "kind": kinds, "key": keys, "column": columns}
     filters = [f"--{option} {shell_word(value)}" for option, values in selection.items() for value in values]
@@ -216,7 +219,6 @@ def show_transaction(
     """
     from steps.backups.binlogs.values import parse_gtids
     from steps.core.errors import BadParameters
-    from tiphys.binlogs.listing import cascade_warnings
     from tiphys.binlogs.live import LiveServer
     from tiphys.binlogs.remedies import archive_note, remedies
     from tiphys.binlogs.showing import show_document, show_lines
@@ -234,7 +236,7 @@ def show_transaction(
     _require_columns(rows)
     options, level = _given_options("kubeconfig", "namespace"), ["level=column"] if columns else []
     commands = remedies([summary], name, options, _program(), with_fallback=True, undo_parameters=level)
-    warnings = cascade_warnings([summary])
+    warnings = sources.cascades.about_shown([summary])
     if as_json:
         document = {**show_document(summary, rows), "warnings": warnings}
         click.echo(json.dumps(document | _shared_values(rows, commands), indent=2))

@@ -10,8 +10,6 @@ from steps.clients.mysql.binlog.rows import JSON, PARTIAL_UPDATE, ROW_EVENTS, Ta
 
 END_OF_STATEMENT, NO_FOREIGN_KEY_CHECKS, CASCADES_LOGGED = 0x1, 0x2, 0x10
 """Row event flags. In MySQL 9.6 and later, CASCADES_LOGGED means that cascaded changes have their own events."""
-_REFERENCED_TABLE = 0x2
-"""The flag TM_REFERRED_FK_DB_F of a table map event."""
 _FLAGS = slice(HEADER.size + 6, HEADER.size + 8)
 _ID_AND_FLAGS = 8
 _FIRST_V2_EVENT = 30
@@ -47,11 +45,6 @@ def flags_of(event: Event) -> int:
 def may_cascade_unlogged(event: Event) -> bool:
     """Return whether foreign key actions for a row event would have changed child rows without logging them."""
     return ROW_EVENTS[event.type] != "insert" and not flags_of(event) & (CASCADES_LOGGED | NO_FOREIGN_KEY_CHECKS)
-
-
-def has_referenced_table(table_map: Event) -> bool:
-    """Return whether the statement of a table map event used a table that a foreign key references."""
-    return bool(flags_of(table_map) & _REFERENCED_TABLE)
 
 
 def with_flags(event: Event, flags: int) -> Event:

@@ -3,6 +3,7 @@
 import shlex
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from rich.cells import cell_len
@@ -11,10 +12,12 @@ from steps.backups.binlogs.replay.channel import executed
 from steps.clients.mysql.gtid import GtidSet
 from tests.help.backups.binlogs import Archived, plain_session, purge, sql
 from tests.help.cluster.group_cluster import make_cluster
+from tests.help.mysql.features import has_feature
 from tests.help.mysql.group import as_new
 from tests.help.mysql.tls import issued
 from tests.help.tiphys.binlogs_cli import listed, run, secret
-from tiphys.binlogs import members, sources
+from tiphys.binlogs import cascades, members, sources
+from tiphys.errors import ToolError
 from tiphys.local.api.errors import ApiError
 from tiphys.local.apiserver import server as api_server
 
@@ -66,6 +69,27 @@ def test_updates_of_a_column_become_one_undo_command_after_harmless_ddl(commit):
         assert run(DEMO, "binlogs list", *ITEMS, "--column", column, "--json")["gtids"] == str(expected)
     assert "Did you mean price?" in run(DEMO, "binlogs list", *ITEMS, "--column", "prize", code=2)
     assert "  * price  5 -> 6\n" in run(DEMO, "binlogs show", right)
+
+
+def test_unlogged_cascades_cause_a_warning_although_a_secondary_is_read(commit, group, monkeypatch):
+    child = "CREATE TABLE shop.{} (id INT PRIMARY KEY, up INT, FOREIGN KEY (up) REFERENCES {} (id) ON DELETE {})".format
+    commit(child("offers", "items", "CASCADE"), child("clicks", "offers", "SET NULL"))
+    delete = commit("DELETE FROM shop.items WHERE id = 1")
+    update = commit("UPDATE shop.items SET price = 0")
+    sql(group[1], f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{update}')")
+    is_unlogged = not has_feature("logged cascades")
+
+    def warns(command, *arguments):
+        return "in shop.items may have cascaded" in words(run(DEMO, f"binlogs {command}", *arguments))
+
+    assert "binlogs of demo-1 were" in words(run(DEMO, "binlogs list"))
+    assert warns("show", delete) == is_unlogged
+    assert warns("list", "--table", "shop.clicks") == is_unlogged
+    assert warns("list", *ITEMS) == is_unlogged and str(delete) in listed(DEMO, *ITEMS)
+    assert not warns("list", "--table", "shop.clicks", "--kind", "delete")
+    assert not warns("show", update)
+    monkeypatch.setattr(cascades, "_read_effects", Mock(side_effect=ToolError("no answer")))
+    assert warns("show", update) == is_unlogged
 
 
 @pytest.mark.soak
