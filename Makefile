@@ -19,7 +19,7 @@ CI_PYTEST := timeout --foreground --verbose --signal=TERM --kill-after=3m 40m \
 RERUNS := $(CURDIR)/$(VENV)/reruns
 SKIPS := $(CURDIR)/$(VENV)/skips
 # More workers than cores, because server tests mostly wait. tests/servers/conftest.py groups and orders the files.
-WORKERS ?= 4
+WORKERS ?= 5
 GROUPED := --dist loadgroup --no-loadscope-reorder --max-worker-restart 0
 PARALLEL = -n $(WORKERS) $(GROUPED)
 UNIT_PARALLEL := -n auto --maxprocesses 4 --dist loadfile

@@ -45,13 +45,17 @@ __all__ = [
 ]
 
 HERE = Path(__file__).parent
+ONE_MEMBER_GROUPS = ("one_member-0", "one_member-1", "one_member-2", "one_member-1")
+"""The group of a file that uses `one_member`, by a hash of its name. Two quarters with short tests share a group.
+
+Each group with a shared server needs its own worker (`WORKERS`), or the order of the tests on a server would vary.
+"""
 LONGEST = (
     "three_members",
-    "one_member-2",
-    "one_member-3",
-    "second_server",
     "one_member-0",
     "one_member-1",
+    "one_member-2",
+    "second_server",
     "test_check_faults",
     "test_drill_abort",
     "test_operator_quorum_servers",
@@ -70,7 +74,7 @@ def group_of(path: Path, fixtures: set[str]) -> str:
     if "three_members" in fixtures:
         return "three_members"
     if "one_member" in fixtures:
-        return f"one_member-{zlib.crc32(path.stem.encode()) % 4}"
+        return ONE_MEMBER_GROUPS[zlib.crc32(path.stem.encode()) % len(ONE_MEMBER_GROUPS)]
     return "second_server" if "second_server" in fixtures else path.stem
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import uuid
 from collections.abc import Iterator
 from typing import Any
 
@@ -186,5 +187,5 @@ def test_transaction_missing_on_the_primary_is_errant(connection: Any, monkeypat
     own = query(connection, "SELECT @@global.gtid_executed")[0][0]
     assert executed_gtids(ADDRESS, "demo-0", ROOT, 5) == own
     assert read_facts.beyond_primary(connection, own) == ""
-    errant = "11111111-2222-3333-4444-555555555555:1-3"
+    errant = f"{uuid.uuid4()}:1-3"  # Other tests add fixed GTIDs to the shared server.
     assert read_facts.beyond_primary(connection, f"{own},{errant}") == errant
