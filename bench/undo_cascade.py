@@ -22,9 +22,11 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from steps.backups.binlogs.replay.channel import executed
 from steps.clients.mysql.connection import Connection, query
+from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from tests.scenarios.platform_run import Platform, start, stop, wait_for
-from tests.scenarios.run_steps import phase, step_of
+from tests.scenarios.run_steps import phase
 from tests.scenarios.shop_writers import Shop, connect
+from tiphys.local.process.launch import main_process
 
 CLUSTER = "cascade"
 CHECKSUMS = "CHECKSUM TABLE shop.customers, shop.orders, shop.items"
@@ -53,9 +55,11 @@ def repair(platform: Platform, connection: Connection, template: str) -> dict[st
     started, peak = time.monotonic(), 0
     run = platform.submit(template, cluster=CLUSTER, **parameters)
     while phase(platform, run) in ("", "Pending", "Running"):
-        with suppress(OSError):
-            status = Path(f"/proc/{step_of(platform, run)}/status").read_text()
-            peak = max([peak, *map(int, re.findall(r"VmHWM:\s+(\d+)", status))])
+        for pod in platform.kube.all("pods", f"{WORKFLOW_LABEL}={run}", "status.phase=Running"):
+            pid = main_process(platform.home, pod["metadata"]["uid"], "main")
+            with suppress(OSError):
+                status = Path(f"/proc/{pid}/status").read_text()
+                peak = max([peak, *map(int, re.findall(r"VmHWM:\s+(\d+)", status))])
         time.sleep(0.25)
     seconds = time.monotonic() - started
     assert query(connection, CHECKSUMS) == checksums, platform.logs(platform.ended(run))
