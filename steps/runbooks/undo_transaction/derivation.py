@@ -90,6 +90,7 @@ class Derivation:
         except StepError as error:
             raise CannotDerive(f"the recovery failed ({without_row_values(str(error)).rstrip('.')})") from None
         self._derived.backup = backup
+        scratch.release()
 
     def _restore(self, scratch: Scratch, plan: RecoveryPlan) -> tuple[Target, RecoveryPlan, Script]:
         """Return a scratch server that has the backup, and the plan and the script for the replay on it."""

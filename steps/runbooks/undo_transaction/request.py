@@ -28,12 +28,13 @@ MISSING_CASCADES = "missing-cascades"
 class Scratch:
     """The backups of the cluster's namespace, and a function that restores one on a new scratch server.
 
-    `restore` loads the given part of a dump, or all of a physical backup.
+    `restore` loads the given part of a dump, or all of a physical backup. `release` starts to remove that server.
     """
 
     bucket: Bucket
     namespace: str
     restore: Callable[[Backup, RestorePlan | None], Target]
+    release: Callable[[], None] = lambda: None
 
 
 @dataclass(frozen=True)

@@ -1,8 +1,9 @@
-"""Creates the scratch cluster on which an undo derives cascades, and removes it when the step ends."""
+"""Creates the scratch cluster on which an undo derives cascades, and removes it afterwards."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager
 
 from steps.backups.catalog.listing import Backup
@@ -26,22 +27,29 @@ from steps.runbooks.undo_transaction.request import Scratch
 def scratch_on_demand(kube: Kube, bucket: Bucket, cluster: str, workflow: str) -> Iterator[Scratch]:
     """Yield the means to restore a backup on a scratch server. If the step is killed, `reap` removes that server."""
     name, is_used = scratch_cluster.scratch_name(cluster, workflow), False
+    background = ThreadPoolExecutor(1)
+    removals: list[Future[bool]] = []
 
     def restore(backup: Backup, part: RestorePlan | None) -> Target:
         nonlocal is_used
         is_used = True
         source = S3Source(bucket, backup_prefix(backup.name))
         with fail_on_sigterm():
-            # The server of an earlier attempt cannot be used, because it may have passed the first transaction.
-            if kube.find_cluster(name):
-                scratch_cluster.remove(kube, name, workflow)
+            wait(removals)
+            # The data of an earlier attempt cannot be used, because it may have passed the first transaction.
+            scratch_cluster.remove(kube, name, workflow)
             request = scratch_request(kube, cluster, workflow, backup, source)
             provide_server(kube, request, workflow, (source, part) if part else None)
             return find_primary(kube, name)
 
+    def release() -> None:
+        removals.append(background.submit(scratch_cluster.remove, kube, name, workflow))
+
     try:
-        yield Scratch(bucket, kube.namespace, restore)
+        yield Scratch(bucket, kube.namespace, restore, release)
     finally:
+        # The removal below completes one that has failed in the background, and reports its error.
+        background.shutdown()
         if is_used:
             _remove(kube, name, workflow)
 

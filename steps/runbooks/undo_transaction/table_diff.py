@@ -58,19 +58,31 @@ class TableCopy:
         Args:
             log: A cursor over the scratch server's binary log.
         """
-        for kind, source, other in ((DELETE, self._copy, self._table.name), (INSERT, self._table.name, self._copy)):
-            self._log_rows(source, other)
-            for table_map, rows, checksum_bytes in _logged_rows(self._server, log):
-                event = Event(rows.data[:_TYPE] + bytes([kind]) + rows.data[_TYPE + 1 :])
-                yield _renamed(table_map, self._table.name, checksum_bytes), event, checksum_bytes
+        changed = self._log_rows(self._copy, self._table.name)
+        yield from self._events(DELETE, log)
+        # If rows were only deleted, the table has just the unchanged ones, and needs no second comparison.
+        unchanged = self._count(self._copy) - changed
+        if self._count(self._table.name) != unchanged:
+            self._log_rows(self._table.name, self._copy)
+            yield from self._events(INSERT, log)
 
-    def _log_rows(self, source: Name, other: Name) -> None:
-        """Write delete events for the rows of `source` that `other` does not have with identical values."""
+    def _count(self, name: Name) -> int:
+        return int(self._server.run(f"SELECT COUNT(*) FROM {name.sql}")[0][0])
+
+    def _events(self, kind: int, log: Log) -> Iterator[tuple[Event, Event, int]]:
+        for table_map, rows, checksum_bytes in _logged_rows(self._server, log):
+            event = Event(rows.data[:_TYPE] + bytes([kind]) + rows.data[_TYPE + 1 :])
+            yield _renamed(table_map, self._table.name, checksum_bytes), event, checksum_bytes
+
+    def _log_rows(self, source: Name, other: Name) -> int:
+        """Write delete events for the rows of `source` that are not identical in `other`, and return their number."""
         server = self._server
         written = ", ".join(column.of("") for column in self._table.columns if not column.expression)
         # Ignore key prefix lengths, because comparing prefixes with LEFT() would keep MySQL from using the index.
         parts = [part._replace(length=None) for part in self._key.parts]
         same = " AND ".join([*(part.matches("o", part.of("s")) for part in parts), identical(self._stored, "s", "o")])
+        # The statistics of a new table may say that it is empty. MySQL would then build a hash table of all its rows.
+        server.run(f"ANALYZE LOCAL TABLE {other.sql}")
         server.run(f"DROP TABLE IF EXISTS {_DIFFERING.sql}")
         server.run(f"CREATE TABLE {_DIFFERING.sql} LIKE {self._table.name.sql}")
         server.run_private(
@@ -84,6 +96,7 @@ class TableCopy:
         for _ in range(0, count, limit):
             server.run(f"DELETE FROM {_DIFFERING.sql} LIMIT {limit}")
         server.run("SET sql_log_bin = 0")
+        return int(count)
 
 
 def _logged_rows(server: Server, log: Log) -> Iterator[tuple[Event, Event, int]]:

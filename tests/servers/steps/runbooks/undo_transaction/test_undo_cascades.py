@@ -143,6 +143,19 @@ def test_self_reference_collation_and_unusual_columns(source, undo):
     assert_undone(source, undo, "DELETE FROM t WHERE id = 'root'")
 
 
+def test_cascade_that_changes_only_the_case_of_a_primary_key(source, undo):
+    commit(
+        source,
+        "CREATE TABLE p (id VARCHAR(9) PRIMARY KEY)",
+        "CREATE TABLE c (id VARCHAR(9) PRIMARY KEY, FOREIGN KEY (id) REFERENCES p (id) ON UPDATE CASCADE)",
+        "INSERT INTO p VALUES ('a')",
+        "INSERT INTO c VALUES ('a')",
+    )
+    source.back_up()
+    result, _ = assert_undone(source, undo, "UPDATE p SET id = 'A'")
+    assert sorted(str(table.name) for table in result.tables) == ["app.c", "app.p"]
+
+
 def test_other_transactions_between_and_after_the_mistakes_are_kept(shop, undo):
     gtids = commit(shop, DELETE)
     commit(shop, "INSERT INTO orders VALUES (5, 2, 'between'), (6, 3, 'x')", "DELETE FROM customers WHERE id = 3")
