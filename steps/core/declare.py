@@ -36,9 +36,10 @@ from typing import Any, Literal, NoReturn
 
 import click
 
+from steps.core import advice
 from steps.core.errors import StepError
 from steps.core.log import log, set_step
-from steps.core.outputs import printable_outputs, report_unchanged, reporting_unchanged, write_outputs
+from steps.core.outputs import printable_outputs, report_unchanged, reporting_unchanged, write_next, write_outputs
 from steps.core.parameters import (
     CLUSTER_NAME,
     NAMESPACE_NAME,
@@ -254,6 +255,7 @@ def _run(command: StepCommand, values: dict[str, Any]) -> None:
         traceback.print_exc()
         sys.exit(1)
     write_outputs(outputs)
+    write_next(advice.take_offered())
     log("step-finished", **{"seconds": round(time.monotonic() - started, 3), **printable_outputs(outputs)})
 
 
@@ -278,6 +280,7 @@ def exit_with_error(error: StepError, seconds: float = 0.0) -> NoReturn:
     """Log a failure, write the outputs and the termination message, and exit with the error's exit code."""
     _record_reason(str(error))
     write_outputs(error.outputs)
+    write_next([*error.advice, *advice.take_offered()])
     failure = {
         "error": type(error).__name__,
         "exit_code": error.exit_code,

@@ -6,7 +6,10 @@ The templates depend on these codes in ``retryStrategy.expression``. Only :class
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, ClassVar, Self
+from typing import TYPE_CHECKING, Any, ClassVar, Self
+
+if TYPE_CHECKING:
+    from steps.core.advice import Advice
 
 
 class StepError(Exception):
@@ -15,13 +18,15 @@ class StepError(Exception):
     Args:
         message: Describes what happened, what was expected, and what to do next.
         outputs: Partial outputs to write even though the step fails.
+        advice: What to do next, best first.
     """
 
     exit_code: ClassVar[int] = 1
 
-    def __init__(self, message: str, outputs: Any = None) -> None:
+    def __init__(self, message: str, outputs: Any = None, advice: Iterable[Advice] = ()) -> None:
         super().__init__(message)
         self.outputs = outputs
+        self.advice = list(advice)
 
 
 class BadParameters(StepError):
@@ -42,12 +47,12 @@ class Refused(StepError):
     """The prefix of the messages that `because` builds."""
 
     @classmethod
-    def because(cls, reasons: Iterable[str], outputs: Any = None) -> Self:
+    def because(cls, reasons: Iterable[str], outputs: Any = None, advice: Iterable[Advice] = ()) -> Self:
         """Return the error for a run that is refused before it has changed anything.
 
         A dry run raises the same error, with its plan in `outputs`, so that scripts can rely on the exit code.
         """
-        return cls(f"{cls.UNCHANGED}{'; '.join(reasons)}.", outputs)
+        return cls(f"{cls.UNCHANGED}{'; '.join(reasons)}.", outputs, advice)
 
 
 class VerdictFail(StepError):

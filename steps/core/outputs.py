@@ -5,11 +5,12 @@ from __future__ import annotations
 import dataclasses
 import os
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from steps.core import advice
 from steps.core.errors import StepError, Temporary
 from steps.core.parameters import as_text
 
@@ -53,6 +54,11 @@ def write_outputs(outputs: Any) -> None:
 def write_output(name: str, value: str) -> None:
     """Write an output parameter that is not a field of the step's result."""
     (outputs_folder() / name).write_text(value)
+
+
+def write_next(entries: Sequence[advice.Advice]) -> None:
+    """Write the output `next`."""
+    write_output(advice.NEXT, advice.dumps(entries))
 
 
 def report_unchanged() -> None:

@@ -32,3 +32,11 @@ def find_step(name: str) -> StepCommand:
     """Import and return a step. With this, a runbook can run another one's step or check its options."""
     command: StepCommand = resolve_name(COMMANDS[name][0])
     return command
+
+
+def steps_of(runbook: str) -> list[StepCommand]:
+    """Import and return the steps of a built-in runbook. The one that checks the request comes first."""
+    names = [name for each in runbook_modules() if each.RUNBOOK.name == runbook for name in getattr(each, "STEPS", {})]
+    if not names:
+        raise ValueError(f"there is no runbook {runbook}")
+    return sorted(map(find_step, names), key=lambda step: (step.role != "preflight", step.name != runbook))

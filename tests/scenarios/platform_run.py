@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import json
 import os
+import shlex
 import shutil
 import signal
 import subprocess
@@ -22,6 +23,7 @@ from kubernetes.client.configuration import Configuration
 from steps.clients.kube.connection import Connection
 from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
+from steps.core import advice
 from tests.help.local.platform import free_network, free_port
 from tests.help.waiting import eventually
 from tiphys.cli import cli
@@ -61,6 +63,10 @@ class Finished:
     def outputs(self) -> dict[str, str]:
         found = (self.workflow["status"].get("outputs") or {}).get("parameters") or []
         return {item["name"]: item["value"] for item in found}
+
+    @property
+    def next(self) -> list[dict[str, Any]]:
+        return json.loads(self.outputs["next"])
 
 
 class Platform:
@@ -115,6 +121,15 @@ class Platform:
         done = self.run(template, timeout, **parameters)
         assert done.phase == "Succeeded", f"{done.name} {done.phase}:\n{self.logs(done)}"
         return done
+
+    def follow(self, entry: dict[str, Any]) -> Finished:
+        """Run the command that is printed for an entry of `next`, and return the finished run."""
+        [advised] = advice.loads(json.dumps([entry]))
+        assert advised.runbook, f"a person must act: {entry}"
+        _, *words, _ = shlex.split(advised.command(NAMESPACE))
+        result = self.tiphys(*words, "-o", "json")
+        assert result.returncode == 0, result.stderr
+        return self.ended(json.loads(result.stdout)["metadata"]["name"], 600)
 
     def deploy_as_9_1(self, name: str, servers: int, routers: int) -> None:
         """Deploy a cluster as operator 9.1 did, with plain account names and without a ClusterSet."""

@@ -16,6 +16,7 @@ from steps.core.declare import StepCommand
 from steps.core.parameters import Parameter as StepParameter
 from steps.core.runbook import Declaration, Lock, declarations
 from workflows.building import metrics
+from workflows.building.advice import add_advice
 from workflows.building.containers import PART_OF
 from workflows.building.locks import add_locks
 from workflows.building.notify import add_notifications
@@ -76,6 +77,7 @@ class _NotifyingTemplate(IndependentTemplate):
         add_protection(self.declaration, spec)
         add_locks(self.declaration, spec)
         add_notifications(str(self.name), spec)
+        add_advice(spec)
 
 
 def runbook(

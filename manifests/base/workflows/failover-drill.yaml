@@ -402,6 +402,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_requested_plan
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -635,6 +640,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -782,6 +792,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/report
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -975,6 +990,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/verdict
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1107,6 +1127,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_approved_plan
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1462,6 +1487,13 @@ spec:
         volumeMounts:
           - name: tiphys-scratch
             mountPath: /tmp
+      outputs:
+        parameters:
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "1s"

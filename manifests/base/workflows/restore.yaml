@@ -492,6 +492,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_requested_plan
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -710,6 +715,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_requested_plan
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -929,6 +939,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_requested_plan
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1087,6 +1102,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_requested_plan
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1450,6 +1470,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_requested_plan
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1590,6 +1615,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_approved_plan
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "1s"
@@ -2451,6 +2481,13 @@ spec:
         volumeMounts:
           - name: tiphys-scratch
             mountPath: /tmp
+      outputs:
+        parameters:
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "1s"

@@ -45,6 +45,8 @@ the group, a lock wait timeout, a deadlock and an interrupted query.
 _DISK_FULL = frozenset({1021, 1114, 3675})
 """Error codes that indicate a full disk on the server."""
 
+_EVENTUAL = "SET SESSION group_replication_consistency = 'EVENTUAL'"
+
 _DENIED = frozenset({1044, 1045, 1142, 1227, 1698, 3118})
 
 
@@ -87,7 +89,7 @@ def connect(
     if read_timeout is not None:
         timeouts = {"read_timeout": max(1, round(read_timeout)), "write_timeout": max(1, round(read_timeout))}
     workflow = os.environ.get("TIPHYS_WORKFLOW")
-    return driver.Connection(
+    connection = driver.Connection(
         trust=credentials.trust,
         is_router=port in (ROUTER_RW_PORT, ROUTER_RO_PORT),
         host=host,
@@ -103,6 +105,13 @@ def connect(
         conn_attrs={WORKFLOW_ATTRIBUTE: workflow[:63]} if workflow else {},
         **timeouts,
     )
+    if credentials.eventual:
+        try:
+            query(connection, _EVENTUAL)
+        except BaseException:
+            close(connection)
+            raise
+    return connection
 
 
 @contextmanager
@@ -199,7 +208,7 @@ def kill_session(connection: Connection, session_id: int) -> None:
     MySQL 8.0 also holds KILL, which would then never end a session that blocks that backlog. `connection` keeps the
     consistency level EVENTUAL.
     """
-    query(connection, "SET SESSION group_replication_consistency = 'EVENTUAL'")
+    query(connection, _EVENTUAL)
     query(connection, f"KILL {session_id:d}")
 
 
@@ -224,8 +233,11 @@ class Credentials:
     Attributes:
         trust: Requirements for a server's certificate, which are checked before the login. None if `mysql-tls-verify`
             is off. Derive credentials for other accounts with `dataclasses.replace`, which preserves this field.
+        eventual: Whether sessions use the consistency level EVENTUAL. At other levels, statements wait on a new primary
+            that has a backlog, or fail on a member without a quorum.
     """
 
     user: str
     password: str = field(repr=False)
     trust: Trust | None = field(default=None, repr=False)
+    eventual: bool = field(default=False, repr=False, compare=False)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from steps.core.advice import Advice
 from steps.core.report.text import join_names
 
 OK, UNKNOWN, WARNING, CRITICAL = "ok", "unknown", "warning", "critical"
@@ -20,7 +21,8 @@ class Finding:
         severity: ok, warning or critical, or unknown if the check could not run.
         seen: The observed state.
         means: Impact on the cluster's users. It is empty if the check passed.
-        run: Recommended action. It is empty if the check passed.
+        run: Recommended action. It is empty if the check passed, and is rendered from `advice` if that is given.
+        advice: The recommended actions as data, best first. The default is `run`, as something that a person must do.
     """
 
     check: str
@@ -28,6 +30,11 @@ class Finding:
     seen: str
     means: str = ""
     run: str = ""
+    advice: Sequence[Advice] = ()
+
+    def __post_init__(self) -> None:
+        if self.advice and not self.run:
+            object.__setattr__(self, "run", self.advice[0].action(""))
 
 
 def unknown(check: str, why: str, run: str = "") -> Finding:

@@ -28,6 +28,7 @@ from steps.cluster.policy.declared import with_declared
 from steps.cluster.policy.production import is_production
 from steps.cluster.resource import Cluster
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
+from steps.core.advice import Advice
 from steps.core.declare import TargetOptions
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
@@ -61,6 +62,7 @@ class Plan:
         nothing_to_do: The summary of a run that ends here, because the cluster is already as requested.
         state: JSON values to store in the cluster lock, for a retry and for the rollback.
         seconds: Upper limit of the change's duration. Outside a workflow, the lock expires after it.
+        advice: What to do instead, if the plan has refusals.
     """
 
     actions: Sequence[str] = ()
@@ -72,6 +74,7 @@ class Plan:
     nothing_to_do: str = ""
     state: Mapping[str, Any] = field(default_factory=dict)
     seconds: float = 3600
+    advice: Sequence[Advice] = ()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -209,7 +212,7 @@ class Change(ABC, Generic[Options, Outputs]):
 
     def refusal(self, plan: Plan, outputs: object) -> StepError:
         """Return the error for a plan with refusals."""
-        return Refused.because(plan.refusals, outputs)
+        return Refused.because(plan.refusals, outputs, plan.advice)
 
     def describe_refusal(self, plan: Plan) -> str:
         """Format the refusals of a plan for a terminal."""

@@ -70,7 +70,7 @@ def log_findings(one: CheckedCluster) -> CheckedCluster:
 
 
 def log_finding(cluster: str, finding: Finding) -> None:
-    values = {"cluster": cluster, **{key: value for key, value in asdict(finding).items() if value}}
+    values = {"cluster": cluster, **{key: value for key, value in asdict(finding).items() if value and key != "advice"}}
     if finding.severity == CRITICAL:
         log("check-failed", **values)
     elif finding.severity == WARNING:

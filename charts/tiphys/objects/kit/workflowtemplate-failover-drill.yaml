@@ -403,6 +403,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_requested_plan
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -636,6 +641,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/asks-approval
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -783,6 +793,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/report
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -976,6 +991,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/verdict
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1108,6 +1128,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_approved_plan
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1463,6 +1488,13 @@ spec:
         volumeMounts:
           - name: tiphys-scratch
             mountPath: /tmp
+      outputs:
+        parameters:
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "1s"

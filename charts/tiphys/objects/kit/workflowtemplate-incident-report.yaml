@@ -208,6 +208,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/report
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -278,6 +283,13 @@ spec:
         volumeMounts:
           - name: tiphys-scratch
             mountPath: /tmp
+      outputs:
+        parameters:
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "1s"

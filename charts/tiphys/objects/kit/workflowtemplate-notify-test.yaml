@@ -79,6 +79,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/results
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "1s"

@@ -213,6 +213,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/undelivered
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -283,6 +288,13 @@ spec:
         volumeMounts:
           - name: tiphys-scratch
             mountPath: /tmp
+      outputs:
+        parameters:
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "1s"

@@ -126,6 +126,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/runs
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -213,6 +218,13 @@ spec:
         volumeMounts:
           - name: tiphys-scratch
             mountPath: /tmp
+      outputs:
+        parameters:
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "1s"

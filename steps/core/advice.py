@@ -1,0 +1,156 @@
+"""What to do after a run, as data. Every command that Tiphys recommends is rendered from an `Advice`.
+
+A step gives advice with :func:`offer`, or with the `advice` of its error. The list becomes the output `next`.
+"""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Any
+
+import click
+
+from steps.core.parameters import as_text, describe
+from steps.core.report.text import WIDTH, wrapped
+
+NEXT = "next"
+"""Name of the output."""
+MAX_BYTES = 16_000
+"""Size limit of the output. Argo stores each output three times in the Workflow object."""
+
+_offered: list[Advice] = []
+
+
+class Risk(StrEnum):
+    NONE = "none"
+    DOWNTIME = "downtime"
+    DATA_LOSS = "data-loss"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Advice:
+    """One thing to do. Build it with :func:`submit` or :func:`manual`.
+
+    Attributes:
+        reason: Full sentences that say why. If the risk is a loss of data, they say what would be lost.
+        runbook: The runbook to submit, or empty if a person must act.
+        parameters: All parameters of that run, without placeholders.
+        manual: What a person must do, or empty if a runbook does it.
+    """
+
+    reason: str
+    risk: Risk = Risk.NONE
+    runbook: str = ""
+    parameters: Mapping[str, str] = field(default_factory=dict)
+    manual: str = ""
+
+    def command(self, namespace: str, *, wrap: bool = False) -> str:
+        """Return the shell command that submits the runbook. With `wrap`, its lines fit a terminal if indented."""
+        words = [f"-n {shlex.quote(namespace)}"] if namespace else []
+        words += [f"-p {shlex.quote(f'{name}={value}')}" for name, value in self.parameters.items()]
+        lines = [f"tiphys submit {shlex.quote(self.runbook)}"]
+        for word in [*words, "--wait"]:
+            if wrap and len(lines[-1]) + len(word) > WIDTH - 10:
+                lines.append(word)
+            else:
+                lines[-1] += f" {word}"
+        return " \\\n       ".join(lines)
+
+    def action(self, namespace: str) -> str:
+        """Return the command, or what a person must do."""
+        return self.manual or self.command(namespace)
+
+    @property
+    def explanation(self) -> str:
+        """The reason, followed by the risk if there is one."""
+        return self.reason if self.risk is Risk.NONE else f"{self.reason} Risk: {self.risk.replace('-', ' ')}."
+
+    def as_json(self) -> dict[str, Any]:
+        run = {"runbook": self.runbook, "parameters": dict(self.parameters)}
+        return {"reason": self.reason, "risk": self.risk.value, **(run if self.runbook else {"manual": self.manual})}
+
+
+def submit(runbook: str, reason: str, risk: Risk = Risk.NONE, /, **parameters: object) -> Advice:
+    """Return the advice to submit a built-in runbook. `dry_run=False` becomes ``dry-run=false``, and None is omitted.
+
+    Raises:
+        ValueError: The runbook would reject the parameters, or they include a claim that only a person can make.
+    """
+    from steps.core.registry import steps_of  # The declarations import this module.
+
+    values = {name.strip("_").replace("_", "-"): as_text(each) for name, each in parameters.items() if each is not None}
+    steps = steps_of(runbook)
+    options = {describe(each).name: each for step in steps for each in step.params if isinstance(each, click.Option)}
+    missing = [each.name for each in steps[0].parameters if each.default is None and each.name not in values]
+    if "dry-run" in options and describe(options["dry-run"]).default == "true" and "dry-run" not in values:
+        missing.append("dry-run")
+    if missing:
+        raise ValueError(f"the advice to run {runbook} lacks {', '.join(missing)}")
+    for name, value in values.items():
+        if name not in options or name in ("fenced", "sync-paused"):
+            raise ValueError(f"the advice to run {runbook} cannot set {name}")
+        try:
+            options[name].type_cast_value(click.Context(steps[0]), value)
+        except click.BadParameter as error:
+            raise ValueError(f"the advice to run {runbook} is invalid: {error.format_message()}") from error
+    return Advice(reason=reason, risk=risk, runbook=runbook, parameters=values)
+
+
+def manual(action: str, reason: str, risk: Risk = Risk.NONE) -> Advice:
+    """Return advice that only a person can carry out."""
+    return Advice(reason=reason, risk=risk, manual=action)
+
+
+def offer(*advice: Advice) -> None:
+    """Add advice to the output `next` of the running step."""
+    _offered.extend(advice)
+
+
+def take_offered() -> list[Advice]:
+    """Return and forget what has been offered."""
+    taken = list(_offered)
+    _offered.clear()
+    return taken
+
+
+def ranked(advice: Iterable[Advice]) -> list[Advice]:
+    """Remove repeated actions, and move advice that can lose data to the end."""
+    unique: dict[str, Advice] = {}
+    for each in advice:
+        unique.setdefault(each.action(""), each)
+    return sorted(unique.values(), key=lambda each: each.risk is Risk.DATA_LOSS)
+
+
+def dumps(advice: Iterable[Advice]) -> str:
+    """Return the value of the output. The last entries are dropped if it would exceed `MAX_BYTES`."""
+    entries = [each.as_json() for each in ranked(advice)]
+    while len(entries) > 1 and len(json.dumps(entries)) > MAX_BYTES:
+        entries.pop()
+    # Argo would read two braces in a user's text as the start of a variable.
+    return json.dumps(entries).replace("{{", "\\u007b\\u007b")
+
+
+def loads(text: str) -> list[Advice]:
+    """Parse the output. Return nothing for any other text, such as a custom step's own output of that name."""
+    try:
+        return [Advice(**{**entry, "risk": Risk(entry["risk"])}) for entry in json.loads(text)]
+    except (ValueError, TypeError, KeyError):
+        return []
+
+
+def lines(advice: Iterable[Advice], namespace: str) -> list[str]:
+    """Format advice as a numbered list for a terminal."""
+    result = []
+    for number, each in enumerate(advice, start=1):
+        result += wrapped(each.explanation, f"{number:>3}. ", indent=5)
+        if each.runbook:
+            result.append(f"     {each.command(namespace, wrap=True)}")
+        else:
+            # Further lines of a manual action are commands, which must stay in one piece to be copied.
+            text, *commands = each.manual.splitlines() or [""]
+            result += [*wrapped(text, " " * 5, indent=5), *(f"     {command}" for command in commands)]
+    return result
