@@ -1,0 +1,36 @@
+"""The two ways to end a disagreement between a Secret and MySQL about a password."""
+
+from __future__ import annotations
+
+from steps.cluster.operator import names
+from steps.cluster.resource import Cluster
+from steps.core.advice import Advice, Risk, submit
+
+
+def secret_name(cluster: Cluster, account: str) -> str:
+    """Return the Secret of the account `root`, `operator` or `router`."""
+    generated = {"operator": names.admin_secret(cluster.name), "router": names.router_secret(cluster.name)}
+    return generated.get(account, cluster.root_secret)
+
+
+def rotation_advice(cluster: Cluster, account: str, reason: str, **parameters: object) -> Advice:
+    """Return the advice to run rotate-credentials for one account. It allows the restart of a single Router."""
+    routers = cluster.router_count if account == "router" else 0
+    parameters = {"cluster": cluster.name, "accounts": account, **parameters, "allow_outage": routers == 1 or None}
+    return submit("rotate-credentials", reason, Risk.DOWNTIME if routers else Risk.NONE, **parameters)
+
+
+def disagreement_advice(namespace: str, cluster: Cluster, account: str = "root") -> list[Advice]:
+    """Return both ways. The first never restores a leaked password. Both need a group with a primary."""
+    secret = f"Secret {namespace}/{secret_name(cluster, account)}"
+    until = "until you discard it" if account == "root" else "only until the end of the run"
+    kept = f"MySQL's present password works {until}."
+    server = (
+        f"If the {account} password was changed in MySQL, for example after a leak, set a new one in MySQL and in "
+        f"{secret}. Clients that have the Secret's present password must read it again. {kept}"
+    )
+    own = f"If it was changed in {secret}, make MySQL accept that password. If it has leaked, it works again. {kept}"
+    return [
+        rotation_advice(cluster, account, server, trust="server"),
+        rotation_advice(cluster, account, own, trust="secret"),
+    ]
