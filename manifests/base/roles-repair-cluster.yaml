@@ -26,6 +26,16 @@ rules:
   - apiGroups: [""]
     resources: ["pods"]
     verbs: ["list", "patch"]
+  # A repair would hang on a full volume. It runs df, and reads the log of a server that has exited.
+  - apiGroups: [""]
+    resources: ["pods/exec"]
+    verbs: ["get", "create"]
+  - apiGroups: [""]
+    resources: ["pods/log"]
+    verbs: ["get"]
+  - apiGroups: [""]
+    resources: ["persistentvolumeclaims"]
+    verbs: ["list"]
   # The run that holds the cluster lock may have ended.
   - apiGroups: ["argoproj.io"]
     resources: ["workflows"]

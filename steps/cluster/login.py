@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import shlex
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
-from steps.cluster.operator.accounts import operator_login
+from steps.cluster.operator.accounts import ROUTER_KEYS, operator_login
+from steps.cluster.operator.names import router_secret
 from steps.cluster.resource import Cluster
 from steps.cluster.topology import server_addresses
 from steps.core.errors import StepError
@@ -49,6 +51,21 @@ def find_login(kube: Kube, cluster: Cluster) -> Login:
         if map_in_threads(lambda address: _login_error(address, operator), addresses).count(0) > errors.count(0):
             return Login(operator, root_error, is_operator=True)
     return Login(root, root_error)
+
+
+def router_login(kube: Kube, cluster: str, root: Credentials) -> Credentials | None:
+    """Return the Routers' account, or None if its Secret cannot be read."""
+    try:
+        secret = kube.secret(router_secret(cluster))
+        return replace(root, user=secret[ROUTER_KEYS[0]], password=secret[ROUTER_KEYS[1]])
+    except (StepError, KeyError):
+        return None
+
+
+def sql_command(namespace: str, pod: str, sql: str) -> str:
+    """Return the command with which a person runs SQL on a server, without a password."""
+    scope = f" -n {namespace}" if namespace else ""
+    return f"kubectl exec {pod}{scope} -c mysql -- mysql -u localroot -e {shlex.quote(sql)}"
 
 
 def _login_error(address: str, credentials: Credentials) -> int:

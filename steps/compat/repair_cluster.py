@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
 from steps.cluster.client import Kube
 from steps.cluster.locks.hold import HeldLock, hold_lock
+from steps.cluster.repair.plan import Outsider
+from steps.core import advice
+from steps.orchestration.diagnosis.group import rebuild_advice
 from steps.core.declare import option
 from steps.core.errors import Refused
 from steps.runbooks.repair_cluster import locks
@@ -29,3 +32,7 @@ def repair_lock(kube: Kube, cluster: str, workflow: str, *, is_running: bool, se
     with hold_lock(kube, cluster, workflow, "repair-cluster", state=state, expires_after=seconds) as held:
         locks.drop_superseded(held)
         yield held
+
+
+def rebuild_commands(cluster: str, outsiders: Iterable[Outsider]) -> list[str]:
+    return advice.lines([rebuild_advice(cluster, each) for each in outsiders], "")

@@ -19,10 +19,13 @@ from steps.core.report.text import WIDTH, wrapped
 
 NEXT = "next"
 """Name of the output."""
+HELP = "What to do next, as a JSON list, best first."
+CLAIMS = ("fenced", "sync-paused")
+"""Parameters that state something that only a person can know."""
 MAX_BYTES = 16_000
 """Size limit of the output. Argo stores each output three times in the Workflow object."""
 
-_offered: list[Advice] = []
+_offered: list[Advice | None] = []
 
 
 class Risk(StrEnum):
@@ -91,7 +94,7 @@ def submit(runbook: str, reason: str, risk: Risk = Risk.NONE, /, **parameters: o
     if missing:
         raise ValueError(f"the advice to run {runbook} lacks {', '.join(missing)}")
     for name, value in values.items():
-        if name not in options or name in ("fenced", "sync-paused"):
+        if name not in options or name in CLAIMS:
             raise ValueError(f"the advice to run {runbook} cannot set {name}")
         try:
             options[name].type_cast_value(click.Context(steps[0]), value)
@@ -105,14 +108,26 @@ def manual(action: str, reason: str, risk: Risk = Risk.NONE) -> Advice:
     return Advice(reason=reason, risk=risk, manual=action)
 
 
+def check_cluster(cluster: str, reason: str = "The run did not finish.") -> Advice:
+    """Return the advice for a cluster whose state is unknown. `cluster` is empty for a run that has none."""
+    if not cluster:
+        return manual("Read the logs of the run, remove the cause, and start the run again.", reason)
+    return Advice(reason=reason, runbook="check-cluster", parameters={"cluster": cluster})
+
+
 def offer(*advice: Advice) -> None:
     """Add advice to the output `next` of the running step."""
     _offered.extend(advice)
 
 
-def take_offered() -> list[Advice]:
-    """Return and forget what has been offered."""
-    taken = list(_offered)
+def offer_only(*advice: Advice) -> None:
+    """Like `offer`, but a successful step gets no default advice even if there is none."""
+    _offered.extend([*advice, None])
+
+
+def take_offered() -> list[Advice] | None:
+    """Return and forget what has been offered, or None if the step has given no advice."""
+    taken = [each for each in _offered if each] if _offered else None
     _offered.clear()
     return taken
 

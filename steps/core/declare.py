@@ -37,7 +37,7 @@ from typing import Any, Literal, NoReturn
 import click
 
 from steps.core import advice
-from steps.core.errors import StepError
+from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log, set_step
 from steps.core.outputs import printable_outputs, report_unchanged, reporting_unchanged, write_next, write_outputs
 from steps.core.parameters import (
@@ -67,6 +67,10 @@ _APPROVAL_CHECK = "steps.cluster.policy.protection:stops_for_approval"
 MUTEXES = "TIPHYS_MUTEXES"
 """Environment variable with the mutexes for which the run has queued, as named in its declaration."""
 _ROLLBACK_WAIT = "steps.cluster.locks.queue:wait_for_rollback"
+RUNBOOK = "TIPHYS_RUNBOOK"
+"""Environment variable with the name of the runbook whose output `next` the step writes."""
+_FOLLOW_UP = "steps.orchestration.diagnosis.follow_up:follow_up"
+_CORRECT = "Correct what the reason names, and start the run again."
 
 
 def parameter(help: str, *, is_global: bool = False, default: Any = dataclasses.MISSING) -> Any:
@@ -191,6 +195,8 @@ class StepCommand(click.Command):
             return super().parse_args(ctx, args)
         except click.UsageError as error:
             _record_reason(error.format_message())
+            if RUNBOOK in os.environ:
+                write_next([advice.manual(_CORRECT, _one_line(error.format_message()))])
             if self.role:
                 report_unchanged()
             raise
@@ -242,12 +248,14 @@ def step(name: str, role: Role | None = None) -> Callable[[Callable[..., Any]], 
 def _run(command: StepCommand, values: dict[str, Any]) -> None:
     set_step(str(command.name))
     started = time.monotonic()
+    advice.take_offered()
     log("step-started", **{key: value for key, value in values.items() if "password" not in key})
     try:
         with reporting_unchanged(unless=lambda: command.role != "preflight"):
             _wait_for_rollback(values)
             outputs = None if _stops_for_approval(command, values) else command.call(**values)
     except StepError as error:
+        error.advice = _advice_after(command, values, error)
         exit_with_error(error, seconds=round(time.monotonic() - started, 3))
     except Exception as error:
         _record_reason(f"{type(error).__name__}: {error}")
@@ -255,8 +263,29 @@ def _run(command: StepCommand, values: dict[str, Any]) -> None:
         traceback.print_exc()
         sys.exit(1)
     write_outputs(outputs)
-    write_next(advice.take_offered())
+    write_next(_advice_after(command, values), outputs)
     log("step-finished", **{"seconds": round(time.monotonic() - started, 3), **printable_outputs(outputs)})
+
+
+def _advice_after(command: StepCommand, values: dict[str, Any], error: StepError | None = None) -> list[advice.Advice]:
+    """Return the advice that a step has given, or else the default for the way in which it has ended."""
+    offered, cluster = advice.take_offered(), values.get("cluster") or ""
+    given = [*(error.advice if error else ()), *(offered or ())]
+    if given or (offered is not None and not error):
+        return given
+    if error and not isinstance(error, Refused | BadParameters):
+        own = "" if command.name == "check-cluster" else cluster
+        return [advice.check_cluster(own, _one_line(str(error)))]
+    runbook = os.environ.get(RUNBOOK)
+    is_last = command.name == runbook or values.get("dry_run") or (error and command.role)
+    if runbook and cluster and "namespace" in values and is_last and not isinstance(error, BadParameters):
+        given = resolve_name(_FOLLOW_UP)(runbook, values, is_refused=bool(error))
+    return given or ([advice.manual(_CORRECT, _one_line(str(error)))] if error else [])
+
+
+def _one_line(reason: str) -> str:
+    line = " ".join(reason.split())
+    return f"{line[:MAX_REASON_LENGTH]}..." if len(line) > MAX_REASON_LENGTH else line
 
 
 def _wait_for_rollback(values: dict[str, Any]) -> None:
@@ -280,7 +309,7 @@ def exit_with_error(error: StepError, seconds: float = 0.0) -> NoReturn:
     """Log a failure, write the outputs and the termination message, and exit with the error's exit code."""
     _record_reason(str(error))
     write_outputs(error.outputs)
-    write_next([*error.advice, *advice.take_offered()])
+    write_next(error.advice, error.outputs)
     failure = {
         "error": type(error).__name__,
         "exit_code": error.exit_code,
@@ -295,9 +324,6 @@ def exit_with_error(error: StepError, seconds: float = 0.0) -> NoReturn:
 
 def _record_reason(reason: str) -> None:
     """Write the container's termination message. Outside a pod the file does not exist, and is not created."""
-    line = " ".join(reason.split())
-    if len(line) > MAX_REASON_LENGTH:
-        line = f"{line[:MAX_REASON_LENGTH]}..."
     with contextlib.suppress(OSError), TERMINATION_LOG.open("r+", encoding="utf-8", errors="replace") as file:
-        file.write(line)
+        file.write(_one_line(reason))
         file.truncate()

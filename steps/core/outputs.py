@@ -12,6 +12,7 @@ from typing import Any
 
 from steps.core import advice
 from steps.core.errors import StepError, Temporary
+from steps.core.log import log
 from steps.core.parameters import as_text
 
 OUTPUTS = "/tmp/outputs"
@@ -56,9 +57,14 @@ def write_output(name: str, value: str) -> None:
     (outputs_folder() / name).write_text(value)
 
 
-def write_next(entries: Sequence[advice.Advice]) -> None:
-    """Write the output `next`."""
-    write_output(advice.NEXT, advice.dumps(entries))
+def write_next(entries: Sequence[advice.Advice], outputs: Any = None) -> None:
+    """Log advice and write the output `next`, unless a custom step's `outputs` have a field of that name."""
+    if hasattr(outputs, advice.NEXT):
+        return
+    if entries:
+        log("advice-given", next=[each.as_json() for each in advice.ranked(entries)])
+    if os.environ.get("TIPHYS_WORKFLOW") or os.environ.get("STEP_OUTPUTS"):
+        write_output(advice.NEXT, advice.dumps(entries))
 
 
 def report_unchanged() -> None:

@@ -85,6 +85,7 @@ class Declaration:
         cluster_lock: Whether the frame holds the cluster lock during the change. The template then gets an exit
             handler, which calls `rollback` and releases the lock after a failure.
         work_tables: Whether a run writes test rows or work tables, which that exit handler must remove.
+        cures: Whether it can be one step towards the end of an incident, so that the diagnosis follows its success.
     """
 
     name: str
@@ -103,6 +104,7 @@ class Declaration:
     narrowed: Mapping[str, Text] = field(default_factory=dict)
     cluster_lock: bool = False
     work_tables: bool = False
+    cures: bool = False
 
     @property
     def needs_approval(self) -> bool:

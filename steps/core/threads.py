@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Collection, Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import TypeVar
 
 _Item = TypeVar("_Item")
@@ -17,6 +17,20 @@ def map_in_threads(
     """Return `function(item)` for each item, in order. Each call has its own thread, with at most `most` at a time."""
     with ThreadPoolExecutor(most or max(1, len(items))) as pool:
         return list(pool.map(function, items))
+
+
+def start_daemon(function: Callable[[], _Result]) -> Future[_Result]:
+    """Call a function that may hang. Unlike a thread of a pool, its thread does not keep the step from exiting."""
+    future: Future[_Result] = Future()
+
+    def run() -> None:
+        try:
+            future.set_result(function())
+        except Exception as error:
+            future.set_exception(error)
+
+    threading.Thread(target=run, daemon=True).start()
+    return future
 
 
 def run_workers(work: Callable[[_Item], None], arguments: Collection[_Item], stopped: threading.Event) -> None:

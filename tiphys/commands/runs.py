@@ -107,7 +107,7 @@ def submit(
         if output is None:
             click.echo(f"{run_name} started", err=True)
         _follow(cluster, run_name, timeout, output)
-    _print_object(run, output, f"{run_name} started; follow it with `tiphys wait {run_name}`")
+    _print_object(run, output, f"{run_name} started; follow it with `tiphys wait {run_name} -n {cluster.namespace}`")
 
 
 @click.command()
@@ -153,7 +153,7 @@ def trigger(
         click.echo(posted.workflow)
     else:
         state = "already exists" if posted.duplicate else "started"
-        click.echo(f"{posted.workflow} {state}; follow it with `tiphys wait {posted.workflow}`")
+        click.echo(f"{posted.workflow} {state}; follow it with `tiphys wait {posted.workflow} -n {cluster.namespace}`")
 
 
 @click.command()
@@ -368,11 +368,12 @@ def _follow(cluster: Cluster, name: str, timeout: float | None, output: str | No
     from tiphys.runs.following import follow
     from tiphys.runs.reports import artifacts
 
+    target = f"{name} -n {cluster.namespace}"
     try:
         run = follow(cluster, name, timeout=timeout, appear=appear)
     except KeyboardInterrupt:
         click.echo(
-            f"{name} is still running. Follow it with `tiphys wait {name}`, or stop it with `tiphys stop {name}`",
+            f"{name} is still running. Follow it with `tiphys wait {target}`, or stop it with `tiphys stop {target}`",
             err=True,
         )
         sys.exit(130)
@@ -383,8 +384,8 @@ def _follow(cluster: Cluster, name: str, timeout: float | None, output: str | No
     else:
         _print_summary(run)
         if phase_of(run) != "Succeeded":
-            commands = [f"`tiphys report {name}`"] if artifacts(run) else []
-            click.echo(f"{name} failed; see {' and '.join([*commands, f'`tiphys logs {name}`'])}", err=True)
+            commands = [f"`tiphys report {target}`"] if artifacts(run) else []
+            click.echo(f"{name} failed; see {' and '.join([*commands, f'`tiphys logs {target}`'])}", err=True)
     sys.exit(0 if phase_of(run) == "Succeeded" else 1)
 
 

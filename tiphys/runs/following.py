@@ -18,8 +18,9 @@ from rich.text import Text
 from rich.tree import Tree
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.failures import NOTIFY
+from steps.clients.kube.failures import NOTIFY, next_of
 from steps.clients.kube.workflows import OVER
+from steps.core import advice
 from steps.core.polling import poll
 from steps.core.timestamps import parse_time
 from tiphys.clients.cluster import Cluster
@@ -101,19 +102,19 @@ def follow(cluster: Cluster, name: str, *, timeout: float | None, appear: float 
             except Unreachable:
                 if elapsed - last_response > (OUTAGE_SECONDS if workflow else appear):
                     raise
-        raise ToolError(_describe_timeout(name, workflow, seconds))
+        raise ToolError(_describe_timeout(name, workflow, seconds, f"{name} -n {cluster.namespace}"))
     finally:
         display.close()
 
 
-def _describe_timeout(name: str, workflow: Object | None, timeout: float) -> str:
+def _describe_timeout(name: str, workflow: Object | None, timeout: float, run: str) -> str:
     problem = f"{name} has not ended within {timeout:g} s"
     if workflow is None:
-        return f"{problem}: the API server does not respond; retry with `tiphys wait {name}`"
+        return f"{problem}: the API server does not respond; retry with `tiphys wait {run}`"
     if action := waits_for(workflow):
         return f"{problem}: it {action}"
     state = phase_of(workflow)
-    return f"{problem} and is still {state}. Follow it with `tiphys wait {name}`, or stop it with `tiphys stop {name}`"
+    return f"{problem} and is still {state}. Follow it with `tiphys wait {run}`, or stop it with `tiphys stop {run}`"
 
 
 def _rows_with_messages(workflow: Object, messages: Mapping[str, str]) -> list[Row]:
@@ -265,8 +266,12 @@ _FOR_PROGRAMS = ("checked-at", "cluster-metrics", "critical-findings")
 
 
 def summary(workflow: Object, *, leave_out: Sequence[str] = ()) -> list[Text]:
-    """Format a run's global outputs as a two-column table, with the verdict first."""
+    """Format a run's global outputs as a two-column table, with the verdict first, and then its advice."""
     hidden = (*leave_out, *_FOR_PROGRAMS)
+    entries = next_of(workflow)
+    if entries or outputs_of(workflow).get(advice.NEXT) == "[]":
+        hidden += (advice.NEXT,)
+    steps = advice.lines(entries, workflow["metadata"].get("namespace", ""))
     outputs = {name: value for name, value in outputs_of(workflow).items() if value and name not in hidden}
     if "report" in outputs:
         # Label the `report` output as an S3 key, so that users do not mistake it for a local path.
@@ -280,4 +285,4 @@ def summary(workflow: Object, *, leave_out: Sequence[str] = ()) -> list[Text]:
     return [
         Text.assemble((f"{name:<{longest}}" + ("\n" if "\n" in value else "  "), "dim"), (value, STYLES.get(value, "")))
         for name, value in ordered
-    ]
+    ] + ([Text("Next:", "bold"), *map(Text, steps)] if steps else [])

@@ -180,7 +180,8 @@ def waits_for(workflow: Object) -> str:
         return ""
     inputs = {name: allowed for node in nodes.values() for name, allowed in supplied_parameters(node).items()}
     arguments = "".join(f" -p {name}={'|'.join(allowed) or '...'}" for name, allowed in inputs.items())
-    return f"waits for input: tiphys resume {workflow['metadata']['name']}{arguments}"
+    scope = f" -n {namespace}" if (namespace := workflow["metadata"].get("namespace")) else ""
+    return f"waits for input: tiphys resume {workflow['metadata']['name']}{scope}{arguments}"
 
 
 def step_name(workflow: Object, node: Object) -> str:

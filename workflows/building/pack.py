@@ -77,7 +77,7 @@ class _NotifyingTemplate(IndependentTemplate):
         add_protection(self.declaration, spec)
         add_locks(self.declaration, spec)
         add_notifications(str(self.name), spec)
-        add_advice(spec)
+        add_advice(str(self.name), spec)
 
 
 def runbook(

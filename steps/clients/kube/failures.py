@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.workflows import FAILED
+from steps.clients.kube.workflows import FAILED, nodes_of, outputs_of, phase_of
+from steps.core import advice
 
 NOTIFY = "tiphys-notify"
 """Name of the notification template in every WorkflowTemplate."""
@@ -25,11 +26,12 @@ _GENERIC = re.compile(r"child '.+' failed|No more retries left|retryStrategy\..*
 
 @dataclass(frozen=True)
 class Failure:
-    """A failed step. The exit code is None if its container did not run."""
+    """A failed step. The exit code is None if its container did not run. `next` is its output of that name."""
 
     step: str
     code: int | None
     reason: str
+    next: str = field(default="", compare=False)
 
 
 def is_generic(message: str) -> bool:
@@ -42,7 +44,8 @@ def failure_of(node: Object) -> Failure:
     step, text = str(node.get("templateName") or ""), str(node.get("message") or "")
     if match := _EXIT.fullmatch(text):
         reason = OUT_OF_MEMORY if match[1] == "OOMKilled" else match[3] or f"Exit code {match[2]}."
-        return Failure(step, int(match[2]), reason)
+        outputs = {each["name"]: each.get("value") for each in (node.get("outputs") or {}).get("parameters") or []}
+        return Failure(step, int(match[2]), reason, outputs.get(advice.NEXT) or "")
     if text in _DEADLINES and node.get("type") == "Pod":
         # The deadline's message replaces the reason why a pod was pending, such as an image that cannot be pulled.
         text += ". If the step has no log, its pod did not start; `tiphys doctor` checks the image and quotas."
@@ -62,6 +65,18 @@ def failures_of(nodes: Iterable[Object]) -> list[Failure]:
     errors = [failure_of(node) for node in own if node.get("phase") in FAILED]
     # Argo copies an error to the enclosing nodes, so keep only the innermost node with each message.
     return list({error.reason: error for error in errors if not is_generic(error.reason)}.values())
+
+
+def next_of(workflow: Object, phase: str = "") -> list[advice.Advice]:
+    """Return what to do after a run. If a pod has vanished, the run's output is missing or is an earlier step's."""
+    if (phase or phase_of(workflow)) not in FAILED:
+        return advice.loads(outputs_of(workflow).get(advice.NEXT, ""))
+    given = [entry for each in failures_of(nodes_of(workflow).values()) for entry in advice.loads(each.next)]
+    if (workflow.get("status") or {}).get("offloadNodeStatusVersion"):
+        given = advice.loads(outputs_of(workflow).get(advice.NEXT, ""))
+    arguments = ((workflow.get("spec") or {}).get("arguments") or {}).get("parameters") or []
+    cluster = next((str(each.get("value") or "") for each in arguments if each["name"] == "cluster"), "")
+    return advice.ranked(given) or [advice.check_cluster(cluster if re.fullmatch("[a-z0-9-]+", cluster) else "")]
 
 
 def describe(failures: Iterable[Failure], runbook: str) -> str:

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from steps.clients.mysql.option_file import has_value, same_value, settings_of
 from steps.cluster.health.finding import OK, WARNING, Finding, first
 from steps.cluster.health.servers import Server, answering
+from steps.core.advice import Risk, submit
 
 MEND = "run set-config to apply spec.mycnf, or add settings=NAME=VALUE to apply a new value everywhere"
 
@@ -116,4 +117,6 @@ def judge_pending_settings(servers: Sequence[Server]) -> list[Finding]:
     if not pending:
         return []
     impact = "the new value takes effect whenever that server next restarts"
-    return [Finding("pending settings", WARNING, first(pending), impact, "run rolling-restart")]
+    target = {"cluster": servers[0].pod.rpartition("-")[0], "allow_outage": len(servers) < 3 or None}
+    restart = submit("rolling-restart", "Persisted settings wait for a restart.", Risk.DOWNTIME, **target)
+    return [Finding("pending settings", WARNING, first(pending), impact, advice=[restart])]

@@ -32,8 +32,7 @@ def judge_replication(facts: Facts) -> list[Finding]:
                 f"{pod} has {gtids[:200]}",
                 "this member has transactions that the primary does not have, so its data differs and it cannot "
                 "rejoin the group",
-                f"save the data of these transactions if you need it, then run rebuild-member with member={pod} and "
-                "accept=errant-transactions",
+                f"back up {pod}, and then rebuild it",
             )
         )
     if facts.errant is None:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from steps.core.advice import Advice
-from steps.core.report.text import join_names
+from steps.core.advice import Advice, Risk, manual
+from steps.core.report.text import join_names, sentence
 
 OK, UNKNOWN, WARNING, CRITICAL = "ok", "unknown", "warning", "critical"
 SEVERITIES = (OK, UNKNOWN, WARNING, CRITICAL)
@@ -34,7 +34,28 @@ class Finding:
 
     def __post_init__(self) -> None:
         if self.advice and not self.run:
-            object.__setattr__(self, "run", self.advice[0].action(""))
+            object.__setattr__(self, "run", _as_text(self.advice[0], ""))
+
+    def in_namespace(self, namespace: str) -> Finding:
+        """Return the finding with the namespace in its command."""
+        return replace(self, run=_as_text(self.advice[0], namespace)) if self.advice else self
+
+    def as_json(self) -> dict[str, str]:
+        return {name: value for name, value in vars(self).items() if name != "advice"}
+
+
+def _as_text(advice: Advice, namespace: str) -> str:
+    action = advice.action(namespace)
+    return f"{advice.explanation} {action}" if advice.risk is Risk.DATA_LOSS else action
+
+
+def advice_of(cluster: str, findings: Sequence[Finding]) -> list[Advice]:
+    """Return the advice of all findings, in their order."""
+    return [
+        advice
+        for each in findings
+        for advice in each.advice or [manual(each.run, f"{cluster}: {each.seen}. {sentence(each.means)}")]
+    ]
 
 
 def unknown(check: str, why: str, run: str = "") -> Finding:

@@ -7,7 +7,9 @@ from collections.abc import Sequence
 
 from steps.cluster.health.facts import Facts
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, unknown
-from steps.cluster.health.outage import repair_command
+from steps.cluster.health.outage import repair_command, show_repair
+from steps.cluster.login import sql_command
+from steps.core.advice import Risk, manual, submit
 from steps.cluster.health.servers import Server
 from steps.cluster.locks import multi_primary
 from steps.cluster.topology import Topology
@@ -22,8 +24,8 @@ def judge_members(facts: Facts) -> list[Finding]:
     """Check the quorum, the primary, the number of members and their versions."""
     topology = facts.topology
     if not topology.quorum:
-        if saturated := [pod for pod, reason in topology.unreachable.items() if TOO_MANY.search(reason)]:
-            return [_too_many_connections(facts, saturated)]
+        if saturated := judge_saturation(topology):
+            return saturated
         reasons = "; ".join(f"{pod}: {reason}" for pod, reason in topology.unreachable.items())
         return [
             Finding(
@@ -44,8 +46,7 @@ def judge_members(facts: Facts) -> list[Finding]:
                 CRITICAL,
                 "the majority of members does not report a single ONLINE primary",
                 "writes are blocked until a primary is elected",
-                "run check-cluster again in 30 seconds; if there is still no primary, run: "
-                f"{repair_command(facts.name)}",
+                advice=[show_repair(facts.name)],
             )
         )
     else:
@@ -59,7 +60,7 @@ def judge_members(facts: Facts) -> list[Finding]:
                 f"{topology.summary()}; the group rejects a joining member with 'Old incarnation found'",
                 "the only member waits for the vote of a member that died while joining, so writes hang, and the "
                 "operator does not repair this",
-                f"run: {repair_command(facts.name)}",
+                advice=[show_repair(facts.name)],
             )
         )
     elif missing > 0:
@@ -76,13 +77,15 @@ def judge_members(facts: Facts) -> list[Finding]:
             )
         )
     if topology.expected % 2 == 0 or topology.expected < 3:
+        servers = max(3, topology.expected + 1)
+        reason = f"With {servers} servers, {facts.name} tolerates one more failure."
         findings.append(
             Finding(
                 "member count",
                 WARNING,
                 counted(topology.expected, "server"),
                 f"the group can tolerate {counted_or_no((topology.expected - 1) // 2, 'failure')}",
-                f"run scale-cluster with servers={max(3, topology.expected + 1)}",
+                advice=[submit("scale-cluster", reason, cluster=facts.name, servers=servers)],
             )
         )
     versions = sorted({member.version for member in topology.members})
@@ -111,35 +114,34 @@ def judge_mode(servers: Sequence[Server], topology: Topology) -> list[Finding]:
                 WARNING,
                 f"left in multi-primary mode: {', '.join(in_multi_primary_mode)}",
                 "the group is in single-primary mode and rejects a member that has the other mode (error 3092)",
-                f"run: {repair_command(topology.cluster)}",
+                advice=[show_repair(topology.cluster)],
             )
         ]
     if not primaries:
         return []
-    advice = "run set-topology with mode=single-primary"
-    return [
-        Finding("mode", WARNING, f"multi-primary: {', '.join(primaries)}", multi_primary.OPERATOR_LIMITATIONS, advice)
-    ]
+    reason = "The operator cannot rejoin the members of a multi-primary group."
+    advice = submit("set-topology", reason, Risk.DOWNTIME, cluster=topology.cluster, mode="single-primary")
+    seen = f"multi-primary: {', '.join(primaries)}"
+    return [Finding("mode", WARNING, seen, multi_primary.OPERATOR_LIMITATIONS, advice=[advice])]
 
 
-def _too_many_connections(facts: Facts, pods: list[str]) -> Finding:
-    """Return the finding for servers that have reached `max_connections`.
-
-    The group itself may be healthy, so the finding does not recommend rebooting the cluster.
-    """
-    topology = facts.topology
+def judge_saturation(topology: Topology, namespace: str = "") -> list[Finding]:
+    """Report servers that have reached `max_connections`. The group itself may be healthy, and needs no repair."""
+    pods = [pod for pod, reason in topology.unreachable.items() if TOO_MANY.search(reason)]
+    if not pods:
+        return []
     others = "; ".join(f"{pod}: {reason}" for pod, reason in topology.unreachable.items() if pod not in pods)
-    return Finding(
-        "quorum",
-        CRITICAL,
-        f"could not be checked: {', '.join(pods)} rejected the connection with error 1040, Too many connections"
-        + (f" ({others})" if others else ""),
-        "max_connections is reached and the connection reserved for administrators is in use, so no client can connect",
-        f"close the connections that go through the Routers: kubectl rollout restart deployment/{facts.name}-router; "
-        f"or raise the limit on each affected server, retrying until the command connects: kubectl exec {pods[0]} -c "
-        "mysql -- mysql -u localroot -e 'SET GLOBAL max_connections = 500'; then find the clients that hold the "
-        "connections (SHOW PROCESSLIST), and make the new limit permanent with set-config",
-    )
+    seen = f"{', '.join(pods)} rejected the connection with error 1040, Too many connections"
+    scope = f" -n {namespace}" if namespace else ""
+    lines = [
+        "Close the connections that go through the Routers, or raise the limit, retrying until the command connects. "
+        "Then find the clients with SHOW PROCESSLIST, and make the new limit permanent with set-config.",
+        f"kubectl rollout restart deployment/{topology.cluster}-router{scope}",
+        *(sql_command(namespace, pod, "SET GLOBAL max_connections = @@max_connections + 200") for pod in pods),
+    ]
+    impact = "max_connections is reached and the administrators' extra connection is in use, so no client can connect"
+    detail = f"could not be checked: {seen}" + (f" ({others})" if others else "")
+    return [Finding("quorum", CRITICAL, detail, impact, advice=[manual("\n".join(lines), f"{seen}.")])]
 
 
 def judge_operator(facts: Facts) -> list[Finding]:
@@ -175,7 +177,6 @@ def judge_metadata(facts: Facts) -> list[Finding]:
     if not pending.unregistered:
         return [Finding("metadata", OK, "all members are registered")]
     missing = ", ".join(pending.unregistered)
-    repair = repair_command(facts.name)
     if not pending.primary_unregistered:
         return [
             Finding(
@@ -184,7 +185,7 @@ def judge_metadata(facts: Facts) -> list[Finding]:
                 f"missing from the cluster metadata: {missing}",
                 "Routers send no connections to an unregistered member, and if it becomes the primary, no client "
                 "can write",
-                f"run check-cluster again in two minutes; if the member is still missing, run: {repair}",
+                advice=[show_repair(facts.name)],
             )
         ]
     return [
@@ -194,7 +195,7 @@ def judge_metadata(facts: Facts) -> list[Finding]:
             f"the primary, {facts.topology.primary.pod}, is missing from the cluster metadata",
             "Routers send no connections to the primary, so no client can write, and the operator cannot rejoin "
             "failed members",
-            f"run: {repair}",
+            advice=[show_repair(facts.name)],
         )
     ]
 

@@ -9,6 +9,7 @@ The texts are sent to chat, so they consist of fixed text and object names, and 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -19,6 +20,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.topology import Topology
+from steps.core.advice import Advice, submit
 from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 
@@ -28,13 +30,24 @@ STARTUP = timedelta(seconds=60)
 OVERDUE_MINUTES = 5
 """Time after which waiting is no longer advised. The operator normally restores a group within two minutes."""
 
+DISK_FULL = re.compile(
+    r"Disk is full|Operating system error number 28\b|Error number 28 means"
+    r"|Error writing file '[^']*' \((OS )?errno:? 28 "
+)
+DAMAGED = re.compile(r"[Cc]orrupt|[Cc]hecksum mismatch|Failed to initialize DD Storage Engine")
+"""Messages in the error log. A full disk can cause both kinds."""
+
 _NORMAL_WAITS = (None, "ContainerCreating", "PodInitializing", "CrashLoopBackOff")
 _SIGKILL = 137
 
 
-def repair_command(cluster: str) -> str:
+def show_repair(cluster: str) -> Advice:
+    return submit("repair-cluster", "A dry run shows what a repair would do.", cluster=cluster, dry_run=True)
+
+
+def repair_command(cluster: str, namespace: str = "") -> str:
     """Return the command that shows the plan for a repair. It changes nothing."""
-    return f"tiphys submit repair-cluster -p cluster={cluster}"
+    return show_repair(cluster).command(namespace)
 
 
 @dataclass(frozen=True)
@@ -49,9 +62,9 @@ class Outage:
     obstacles: tuple[str, ...] = ()
     is_unconfirmed: bool = False
 
-    def advice(self, cluster: str) -> str:
+    def advice(self, cluster: str, namespace: str = "") -> str:
         """Return the next step. The text ends with a command."""
-        dry_run = f"get a repair plan with: {repair_command(cluster)}"
+        dry_run = f"get a repair plan with: {repair_command(cluster, namespace)}"
         if self.is_unconfirmed:
             return (
                 "no server could be queried, so check the pods, the network and the root password in the cluster's "
@@ -103,6 +116,11 @@ def explain_outage(
     if not absent or (is_one_returning and not cut_off):
         return Outage()
     return Outage((f"the quorum is lost, with only {', '.join(survivors)} left in the group", *absent))
+
+
+def why_absent(pod: Object, now: datetime, cause: str = "") -> str:
+    """Describe a server that does not respond and needs help. Return "" if it may still start."""
+    return _why_cut_off(pod) or _why_stopped(pod, now, cause)
 
 
 def _why_cut_off(pod: Object) -> str:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
+from steps.core.advice import Risk, submit
 from steps.clients.kube.api import Object
 from steps.clients.kube.cordon import Cordon
 from steps.clients.kube.pods import last_change, name_of
@@ -171,11 +172,7 @@ def judge_notes(placement: Placement, multi_primary: bool = False) -> list[Findi
                 f"stale {summary}",
                 "no drill or runbook can start while the lock exists, and the changes of its run may not have been "
                 "undone",
-                (
-                    "wait a few minutes for the reap CronWorkflow to clear it, or run: step drill-undo --namespace "
-                    "NAMESPACE --cluster CLUSTER --workflow "
-                )
-                + (note.workflow or "NAME"),
+                advice=[submit("reap-once", f"The run {owner} has left a lock. This finishes its rollback now.", Risk.DOWNTIME)],
             )
         )
     return findings or [Finding("notes", OK, "no drill or runbook holds a lock")]

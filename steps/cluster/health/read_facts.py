@@ -113,6 +113,11 @@ def read_route(host: str, port: int, credentials: Credentials, timeout: float) -
         return Route(error=str(error))
 
 
+def read_errant(snapshot: ClusterSnapshot, credentials: Credentials, timeout: float = 5.0) -> dict[str, str] | None:
+    """Return `Facts.errant`."""
+    return _read_from_members(snapshot.topology, server_addresses(snapshot.servers), credentials, timeout)[2]
+
+
 def _read_from_members(
     topology: Topology, addresses: Mapping[str, str], credentials: Credentials, timeout: float
 ) -> tuple[dict[str, Queues], list[str] | None, dict[str, str] | None]:

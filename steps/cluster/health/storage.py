@@ -8,11 +8,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, unknown
+from steps.core.advice import Advice, submit
 
 DISK_HIGH, DISK_FULL = 0.80, 0.92
 """Warning and critical thresholds for the fraction of a disk in use."""
 DISK_RESIZED = 0.6
 """Fraction of a disk that is in use after the suggested resize."""
+DISK_IMPACT = "if its disk is full, a server's writes wait, and it may crash"
 
 _QUANTITY = re.compile(r"(\d+(?:\.\d+)?)(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?")
 _FACTORS = {"": 1, **{f"{unit}i": 1 << 10 * power for power, unit in enumerate("KMGTP", 1)}}
@@ -32,6 +34,7 @@ class Volume:
         error: Reason why the file system could not be read.
         claim_deleted: Whether the claim is marked for deletion although the pod is not.
         remedy: How to make room, if the volume is filling up.
+        advice: The same as data.
     """
 
     pod: str
@@ -43,6 +46,7 @@ class Volume:
     error: str = ""
     claim_deleted: bool = False
     remedy: str = ""
+    advice: Sequence[Advice] = ()
 
     @property
     def disk_used(self) -> float | None:
@@ -67,10 +71,14 @@ class Volume:
         return self.stored_bytes or 0, self.claimed_bytes
 
 
-def resize_command(cluster: str, used_bytes: int, current_bytes: int = 0) -> str:
-    """Return the command that grows a cluster's volumes to a whole number of GiB, with room to spare."""
+def resize_advice(cluster: str, reason: str, used_bytes: int, current_bytes: int = 0) -> Advice:
+    """Return the advice to grow a cluster's volumes to a whole number of GiB, with room to spare."""
     size = max(math.ceil(used_bytes / DISK_RESIZED / 2**30), current_bytes // 2**30 + 1)
-    return f"tiphys submit resize-storage -p cluster={cluster} -p storage={size}Gi"
+    return submit("resize-storage", reason, cluster=cluster, storage=f"{size}Gi")
+
+
+def resize_command(cluster: str, used_bytes: int, current_bytes: int = 0) -> str:
+    return resize_advice(cluster, "", used_bytes, current_bytes).command("")
 
 
 def quantity(text: str) -> int:
@@ -137,8 +145,9 @@ def _judge_usage(check: str, volume: Volume, used: float, details: str) -> Findi
         check,
         CRITICAL if used >= DISK_FULL else WARNING,
         f"{volume.pod}: {used:.0%} in use ({details})",
-        "if its disk is full, a server's writes wait, and it may crash",
+        DISK_IMPACT,
         volume.remedy or "run purge-binlogs or resize-storage",
+        volume.advice,
     )
 
 

@@ -12,6 +12,7 @@ from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.client import Kube
+from steps.cluster.repair.lockout import reset_lockouts
 from steps.cluster.repair.plan import Action, Kind
 from steps.cluster.repair.pods import FINALIZERS
 from steps.cluster.repair.registration import register
@@ -40,6 +41,8 @@ def take(kube: Kube, credentials: Credentials, survey: Survey, action: Action) -
         match action.kind:
             case Kind.RESET:
                 reset_variables(connection)
+            case Kind.UNLOCK:
+                reset_lockouts(connection, action.values)
             case Kind.STOP:
                 query(connection, "STOP GROUP_REPLICATION")
             case Kind.EXCLUDE:

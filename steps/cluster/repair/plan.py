@@ -34,6 +34,7 @@ class Kind(Enum):
     RELEASE = "release"
     REGISTER = "register"
     REJOIN = "rejoin"
+    UNLOCK = "unlock"
 
 
 @dataclass(frozen=True)
@@ -170,7 +171,7 @@ def _end_split(survey: Survey, request: Request) -> Plan:
 def _complete_group(survey: Survey, request: Request, group: list[str]) -> Plan:
     """Plan for one group that has quorum."""
     primary = survey.primary_of(group)
-    if not primary:
+    if not primary or survey.servers[primary].backlog:
         wait = Action(Kind.WAIT, "", "wait until a primary has applied its relay log and accepts writes")
         situation = "the group has quorum, but no member accepts writes"
         return Plan(situation=situation, is_running=True, actions=(*_resets(survey), wait))
@@ -359,10 +360,18 @@ def _conflicts(survey: Survey, source: str, pod: str) -> bool:
     return differs or not survey.servers[source].held.contains(survey.servers[pod].held)
 
 
-def _replaced(survey: Survey, source: str) -> list[str]:
+def replaced(survey: Survey, source: str) -> list[str]:
     """Return the pods that respond with a new server, while the metadata still lists their old one."""
     known = survey.servers[source].registered
     return [pod for pod, status in survey.servers.items() if status.uuid not in known and pod in known.values()]
+
+
+def unfenced(survey: Survey, source: str) -> dict[str, str]:
+    """Describe each server that does not respond and is not known to be stopped."""
+    doubts = {pod: survey.pods[pod].detail for pod in survey.absent if not survey.pods[pod].stopped}
+    if source and not survey.nodes_ready:
+        doubts |= dict.fromkeys(replaced(survey, source), "its old server may still run on a node that is not Ready")
+    return doubts
 
 
 def _fencing_refusals(survey: Survey, request: Request, source: str) -> list[str]:
@@ -371,10 +380,7 @@ def _fencing_refusals(survey: Survey, request: Request, source: str) -> list[str
     A group shrinks whenever a member leaves, and the servers that left do not learn its later views. Even one absent
     server can therefore be a majority.
     """
-    doubts = {pod: survey.pods[pod].detail for pod in survey.absent if not survey.pods[pod].stopped}
-    if not survey.nodes_ready:
-        doubts |= dict.fromkeys(_replaced(survey, source), "its old server may still run on a node that is not Ready")
-    doubts = {pod: detail for pod, detail in doubts.items() if pod not in request.fenced}
+    doubts = {pod: detail for pod, detail in unfenced(survey, source).items() if pod not in request.fenced}
     refusals = []
     if doubts:
         details = ", ".join(f"{pod} ({detail})" for pod, detail in doubts.items())
@@ -421,7 +427,7 @@ def _unreachable_losses(survey: Survey, source: str) -> list[str]:
     """Describe the transactions that may exist although no responding server has them."""
     losses = [f"{pod} does not respond and could have transactions that {source} lacks" for pod in survey.absent]
     losses += [
-        f"the old volume of {pod} could have had transactions that {source} lacks" for pod in _replaced(survey, source)
+        f"the old volume of {pod} could have had transactions that {source} lacks" for pod in replaced(survey, source)
     ]
     archived = survey.archived or GtidSet()
     for status in survey.servers.values():
@@ -464,6 +470,8 @@ def _rejoins(
         status = survey.servers.get(pod)
         if status is None:
             outsiders.append(Outsider(pod, f"it does not respond, and {survey.pods[pod].detail}", "unreachable"))
+        elif status.is_cloning:
+            outsiders.append(Outsider(pod, "it is receiving a clone"))
         elif pod in survey.diverged:
             outsiders.append(Outsider(pod, "its data differs from the group's", "divergence,errant-transactions"))
         elif not group.held.contains(status.held):
@@ -518,7 +526,13 @@ def _waits(survey: Survey) -> list[Action]:
 
 
 def _resets(survey: Survey) -> list[Action]:
-    return [
+    unlocks = []
+    for pod, status in survey.servers.items():
+        if status.lockouts:
+            old = f" (init_connect is {status.init_connect!r})" if "init_connect" in status.lockouts else ""
+            text = f"turn off {join_names(status.lockouts)} on {pod}{old}"
+            unlocks.append(Action(Kind.UNLOCK, pod, text, status.lockouts, LEFTOVER_SECONDS))
+    return unlocks + [
         Action(Kind.RESET, pod, f"reset {join_names(status.leftovers)} on {pod}", delay=LEFTOVER_SECONDS)
         for pod, status in survey.servers.items()
         if status.leftovers and not status.busy

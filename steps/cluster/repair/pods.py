@@ -12,8 +12,9 @@ CONTAINER = "mysql"
 FINALIZERS = ("mysql.oracle.com/membership", "kopf.zalando.org/KopfFinalizerMarker")
 """The finalizers that the operator puts on a server's pod."""
 
-HEARTBEAT_AGE = timedelta(minutes=6)
-"""Maximum age of a node's status. A kubelet posts an unchanged status every five minutes by default."""
+HEARTBEAT_AGE = timedelta(minutes=9)
+"""Maximum age of a node's status. By default, a kubelet posts an unchanged status every five minutes, and adds up to
+half of that at random (`calculateDelay` in kubelet_node_status.go)."""
 STARTUP = timedelta(minutes=2)
 """Time after the start of a container during which a server that does not respond is assumed to be starting."""
 

@@ -29,6 +29,11 @@ class Status:
         commits_hang: Whether the server is a group of one in which a commit hangs although the disk is not full.
         rejects_members: Whether the server is a group of one that has long been rejecting a restarted member.
         view_change_uuid: The UUID under which MySQL before 8.3 logs joins, if it is not the group's name.
+        waits_for_space: Whether a commit hangs, and the server has recently logged that its disk is full.
+        write_error: The error of a write by an ordinary account on a primary, or 0.
+        lockouts: Variables that keep applications from using the server, now or after a restart.
+        lock_holders: Sessions whose explicit locks block the applier or all writes.
+        channel_errors: The error number of each broken channel in `channels`.
     """
 
     view: View
@@ -46,6 +51,20 @@ class Status:
     commits_hang: bool = False
     rejects_members: bool = False
     view_change_uuid: str = ""
+    datadir: str = ""
+    waits_for_space: bool = False
+    write_error: int = 0
+    lockouts: tuple[str, ...] = ()
+    init_connect: str = ""
+    lock_holders: tuple[int, ...] = ()
+    is_cloning: bool = False
+    channel_errors: Mapping[str, int] = field(default_factory=dict)
+
+    @property
+    def backlog(self) -> int:
+        """The number of transactions that a newly elected primary must apply before it serves applications."""
+        is_elected = self.is_primary and self.single_primary and self.view.has_quorum
+        return len(self.received - self.executed) if is_elected else 0
 
     @property
     def uuid(self) -> str:

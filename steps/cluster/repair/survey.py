@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import takewhile
@@ -18,6 +18,8 @@ from steps.cluster.cluster_set import query_metadata, read_cluster_set
 from steps.cluster.divergence import compare_members
 from steps.cluster.health.read_outage import REJECTING_SQL, STUCK_SECONDS
 from steps.cluster.locks import multi_primary
+from steps.cluster.login import router_login
+from steps.cluster.repair.lockout import LOCK_TIMEOUT, read_lockouts, try_write
 from steps.cluster.operator.registered import INSTANCES_SQL
 from steps.cluster.repair.errant import with_uuids
 from steps.cluster.repair.pods import judge_pod, node_problem
@@ -36,7 +38,8 @@ BOOTSTRAP, FORCE_MEMBERS = "group_replication_bootstrap_group", "group_replicati
 _VARIABLES = (
     "SELECT variable_name, variable_value FROM performance_schema.global_variables WHERE variable_name IN"
     " ('group_replication_group_name', 'group_replication_local_address', 'group_replication_single_primary_mode',"
-    f" 'group_replication_view_change_uuid', '{BOOTSTRAP}', '{FORCE_MEMBERS}')"
+    f" 'group_replication_view_change_uuid', '{BOOTSTRAP}', '{FORCE_MEMBERS}', 'datadir', 'init_connect',"
+    " 'read_only', 'super_read_only', 'offline_mode', 'transaction_read_only')"
 )
 _CHANNELS = "SELECT channel_name, received_transaction_set FROM performance_schema.replication_connection_status"
 _UPTIME = "SELECT variable_value FROM performance_schema.global_status WHERE variable_name = 'Uptime'"
@@ -46,11 +49,25 @@ _BUSY = (
     f" OR processlist_info LIKE 'STOP GROUP_REPLICATION%' OR processlist_info LIKE 'SET GLOBAL %{FORCE_MEMBERS}%'"
 )
 # Count only client sessions. A background thread keeps the state of its last commit while it is idle.
-_COMMITS_HANG = (
-    "SELECT EXISTS (SELECT 1 FROM performance_schema.threads WHERE name = 'thread/sql/one_connection'"
+_COMMIT_SECONDS = (
+    "SELECT COALESCE(MAX(processlist_time), 0) FROM performance_schema.threads WHERE name = 'thread/sql/one_connection'"
     " AND processlist_command <> 'Sleep' AND processlist_state = 'waiting for handler commit'"
-    f" AND processlist_time >= {HANG_SECONDS}) AND NOT EXISTS (SELECT 1 FROM performance_schema.error_log"
-    " WHERE logged > NOW() - INTERVAL 15 MINUTE AND data LIKE 'Disk is full%')"
+)
+_DISK_WAS_FULL = (
+    "SELECT 1 FROM performance_schema.error_log WHERE logged > NOW() - INTERVAL 15 MINUTE AND data LIKE 'Disk is full%'"
+)
+_LOCK_HOLDERS = (
+    "SELECT DISTINCT t.processlist_id FROM performance_schema.metadata_locks l JOIN performance_schema.threads t"
+    " ON t.thread_id = l.owner_thread_id WHERE t.name = 'thread/sql/one_connection' AND l.lock_status = 'GRANTED'"
+    " AND ((l.object_type, l.lock_type) = ('GLOBAL', 'SHARED') OR (l.object_type, l.object_schema, l.object_name) IN"
+    " (SELECT object_type, object_schema, object_name FROM performance_schema.metadata_locks"
+    " WHERE lock_status = 'PENDING' AND owner_thread_id IN"
+    " (SELECT thread_id FROM performance_schema.replication_applier_status_by_worker)))"
+)
+_CLONING = "SELECT 1 FROM performance_schema.threads WHERE processlist_info LIKE 'CLONE INSTANCE%'"
+_CHANNEL_ERRORS = " UNION ".join(
+    f"SELECT channel_name, last_error_number FROM performance_schema.replication_{table} WHERE last_error_number"
+    for table in ("connection_status", "applier_status_by_coordinator", "applier_status_by_worker")
 )
 
 
@@ -69,6 +86,7 @@ class Surveyor:
         self.kube = kube
         self.cluster = cluster
         self.credentials = credentials
+        self._router = router_login(kube, cluster, credentials)
         self._winner = winner
         self._archived = archived
         self._differences: dict[tuple[str, str, GtidSet], bool] = {}
@@ -114,7 +132,7 @@ class Surveyor:
         timeouts = {"timeout": CONNECT_SECONDS, "read_timeout": ANSWER_SECONDS}
         try:
             with session(pods[name].address, SERVER_PORT, self.credentials, what=name, **timeouts) as connection:
-                return read_status(connection, pods)
+                return read_status(connection, pods, lambda: try_write(pods[name].address, self._router) if self._router else 0)
         except Temporary:
             return ""
         except Refused:
@@ -157,8 +175,13 @@ class Surveyor:
         return self._late_writes.get(status.executed, GtidSet())
 
 
-def read_status(connection: Connection, pods: Collection[str]) -> Status:
-    """Read a server's status. `pods` are the names with which the entries of the cluster metadata are matched."""
+def read_status(connection: Connection, pods: Collection[str], write: Callable[[], int] = lambda: 0) -> Status:
+    """Read a server's status.
+
+    Args:
+        pods: The names with which the entries of the cluster metadata are matched.
+        write: Tries to write as an application, and returns the error number.
+    """
     # Look for running statements first. One that ends in between has then already changed the view.
     busy = query(connection, _BUSY)
     view = query_view(connection)
@@ -169,7 +192,11 @@ def read_status(connection: Connection, pods: Collection[str]) -> Status:
         hosts = [re.split("[.:]", name)[0] for name in names]
         registered[str(uuid)] = next((host for host in hosts if host in pods), "")
     is_alone = len(view.group) == 1
-    return Status(
+    own_channels = tuple(sorted(name for name in channels if not name.startswith("group_replication_")))
+    errors = query(connection, _CHANNEL_ERRORS) if own_channels else []
+    commit_seconds = query(connection, _COMMIT_SECONDS)[0][0]
+    waits_for_space = commit_seconds > 1 and bool(query(connection, _DISK_WAS_FULL))
+    status = Status(
         view=view,
         executed=GtidSet.parse(query(connection, "SELECT @@global.gtid_executed")[0][0]),
         received=GtidSet.parse(channels.get("group_replication_applier") or ""),
@@ -179,10 +206,28 @@ def read_status(connection: Connection, pods: Collection[str]) -> Status:
         single_primary=variables.get("group_replication_single_primary_mode") != "OFF",
         registered=registered,
         cluster_set=read_cluster_set(connection),
-        channels=tuple(sorted(name for name in channels if not name.startswith("group_replication_"))),
+        channels=own_channels,
         leftovers=tuple(name for name in (BOOTSTRAP, FORCE_MEMBERS) if variables.get(name) not in (None, "", "OFF")),
         busy=str(busy[0][0]) if busy else "",
-        commits_hang=is_alone and bool(query(connection, _COMMITS_HANG)[0][0]),
+        commits_hang=is_alone and commit_seconds >= HANG_SECONDS and not waits_for_space,
         rejects_members=is_alone and query(connection, REJECTING_SQL)[0][0] >= STUCK_SECONDS,
         view_change_uuid=variables.get("group_replication_view_change_uuid") or "",
+        datadir=variables["datadir"],
+        waits_for_space=waits_for_space,
+        init_connect=variables["init_connect"],
+        is_cloning=bool(query(connection, _CLONING)),
+        channel_errors={name: number for name, number in errors if name in own_channels},
+    )
+    if status.state != "ONLINE" or not view.has_quorum:
+        return status
+    # MySQL Shell fences the clusters of a ClusterSet with the same variables.
+    is_standalone = status.cluster_set.clusters <= 1
+    writes = status.is_primary and is_standalone and not status.backlog
+    error = write() if writes or variables["init_connect"] else 0
+    holders = query(connection, _LOCK_HOLDERS) if status.backlog or (writes and error == LOCK_TIMEOUT) else []
+    return replace(
+        status,
+        write_error=error if writes else 0,
+        lockouts=tuple(read_lockouts(connection, variables, error, writes=writes)) if is_standalone else (),
+        lock_holders=tuple(session_id for (session_id,) in holders),
     )

@@ -54,6 +54,12 @@ def format_bytes(size: int) -> str:
     return f"{size} bytes" if unit == "bytes" else f"{value:.1f} {unit}"
 
 
+def sentence(clause: str) -> str:
+    """Turn a clause into a sentence. A first word that may be a name, such as `demo-0`, keeps its case."""
+    is_word = clause.partition(" ")[0].isalpha() and not clause.startswith(("kubectl", "tiphys", "mysqld"))
+    return f"{clause[:1].upper() if is_word else clause[:1]}{clause[1:].rstrip('.')}."
+
+
 def wrapped(text: str, prefix: str = "", *, indent: int = 2, width: int = WIDTH) -> list[str]:
     """Wrap text for a terminal, with `prefix` on the first line and `indent` spaces on the others."""
     return textwrap.wrap(text, width, initial_indent=prefix, subsequent_indent=" " * indent, break_on_hyphens=False)

@@ -9,7 +9,9 @@ from steps.backups.status.backups import backup_status
 from steps.backups.status.binlog_checks import read_archiving
 from steps.backups.status.max_age import read_backup_limit
 from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
+from steps.cluster.login import find_login
+from steps.core.advice import Advice, ranked
+from steps.orchestration.diagnosis.diagnose import diagnose
 from steps.cluster.divergence import compare_members
 from steps.cluster.health.accounts import check_accounts
 from steps.cluster.health.declared import judge_declaration, suggest_protection
@@ -30,6 +32,11 @@ class CheckedCluster:
 
     inspection: Inspection
     findings: list[Finding]
+    namespace: str = ""
+
+    @property
+    def next(self) -> list[Advice]:
+        return ranked(self.inspection.diagnosis.next(self.name, self.findings))
 
     @property
     def name(self) -> str:
@@ -54,14 +61,18 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
     Raises:
         BadParameters: The cluster does not exist.
     """
-    credentials = root_credentials(kube, kube.cluster(cluster))
+    login = find_login(kube, kube.cluster(cluster))
+    credentials = login.credentials
     snapshot = read_settled_cluster(kube, cluster, credentials, seconds=REGISTRATION_SECONDS)
     servers = read_servers(server_addresses(snapshot.servers), credentials, timeout)
     config, config_error = read_config(kube, cluster)
     declarations = read_declarations(kube)
     resource = declarations.apply(snapshot.cluster)
+    facts = read_facts_of_snapshot(kube, snapshot, credentials, timeout=timeout)
+    comparison = compare_members(snapshot.topology, credentials)
     return Inspection(
-        facts=read_facts_of_snapshot(kube, snapshot, credentials, timeout=timeout),
+        facts=facts,
+        diagnosis=diagnose(kube, snapshot, login, facts, comparison),
         servers=servers,
         placement=read_placement(kube, snapshot.cluster, snapshot.servers, snapshot.routers),
         volumes=with_remedies(kube, resource, credentials, read_volumes(kube, snapshot.servers, servers)),
@@ -70,7 +81,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         config_error=config_error,
         protection=backup_status(resource, backups, read_backup_limit(kube)),
         archiving=read_archiving(resource, backups),
-        comparison=compare_members(snapshot.topology, credentials),
+        comparison=comparison,
         declaration=[*judge_declaration(declarations, snapshot.cluster), *suggest_protection(resource)],
         accounts=check_accounts(kube, snapshot.topology, credentials, timeout),
     )
@@ -79,4 +90,5 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
 def examine(kube: Kube, cluster: str, backups: Catalog | str, *, timeout: float = 5.0) -> CheckedCluster:
     """Inspect a cluster and run all checks on the result."""
     inspection = inspect_cluster(kube, cluster, backups, timeout=timeout)
-    return CheckedCluster(inspection, judge_all(inspection))
+    findings = [finding.in_namespace(kube.namespace) for finding in judge_all(inspection)]
+    return CheckedCluster(inspection, findings, kube.namespace)

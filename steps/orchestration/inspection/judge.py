@@ -17,6 +17,7 @@ from steps.cluster.health.prepared_xa import judge_prepared
 from steps.cluster.health.servers import Server
 from steps.cluster.health.storage import Volume
 from steps.cluster.operator.names import config_map
+from steps.orchestration.diagnosis.diagnose import Diagnosis
 
 
 @dataclass(frozen=True)
@@ -46,6 +47,7 @@ class Inspection:
     comparison: MemberComparison = field(default_factory=MemberComparison)
     declaration: Sequence[Finding] = ()
     accounts: Sequence[Finding] = ()
+    diagnosis: Diagnosis = field(default_factory=Diagnosis)
 
 
 BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
@@ -109,5 +111,6 @@ def judge_facts(facts: Facts) -> list[Finding]:
 
 
 def judge_all(inspection: Inspection) -> list[Finding]:
-    """Return the findings of all checks, including those that passed."""
-    return judge_facts(inspection.facts) + [finding for judge in DEEP.values() for finding in judge(inspection)]
+    """Return the findings of all checks, including those that passed. The causes of an incident come first."""
+    deep = [finding for judge in DEEP.values() for finding in judge(inspection)]
+    return inspection.diagnosis.explain(judge_facts(inspection.facts) + deep)

@@ -13,8 +13,8 @@ from pathlib import Path
 import click
 
 from steps.backups.status.backups import BackupStatus
-from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, Finding, first, health
-from steps.core import polling
+from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, Finding, advice_of, first, health
+from steps.core import advice, polling
 from steps.core.declare import artifact, parameter
 from steps.core.errors import FoundCritical, FoundWarning, StepError
 from steps.core.log import log
@@ -70,7 +70,7 @@ def log_findings(one: CheckedCluster) -> CheckedCluster:
 
 
 def log_finding(cluster: str, finding: Finding) -> None:
-    values = {"cluster": cluster, **{key: value for key, value in asdict(finding).items() if value and key != "advice"}}
+    values = {"cluster": cluster, **{key: value for key, value in finding.as_json().items() if value}}
     if finding.severity == CRITICAL:
         log("check-failed", **values)
     elif finding.severity == WARNING:
@@ -136,6 +136,9 @@ def write_reports(
         cluster_metrics=cluster_metrics(examined, missing, unchecked or {}),
         checked_at=listed_at or int(checked_at.timestamp()),
     )
+    incidents_first = sorted(examined, key=lambda one: not one.inspection.diagnosis.advice)
+    advice.offer(*(each for one in incidents_first for each in one.next))
+    advice.offer(*(each for name, finding in missing for each in advice_of(name, [finding])))
     error = failure(problems, fail_on)
     if error is not None:
         error.outputs = outputs
@@ -153,11 +156,12 @@ def failure(problems: Sequence[tuple[str, Finding]], fail_on: str) -> StepError 
     worst = health([finding for _, finding in problems])
     if fail_on == NEVER or worst == OK or (worst == WARNING and fail_on == CRITICAL):
         return None
-    lines = [
-        f"{name}: {problem.check}: {problem.seen}: {problem.means}. To do: {problem.run}"
-        for name, problem in problems
-        if problem.severity == worst
-    ]
+    lines, actions = [], set()
+    for name, problem in problems:
+        if problem.severity == worst:
+            action = "" if problem.run in actions else f". To do: {problem.run}"
+            lines.append(f"{name}: {problem.check}: {problem.seen}: {problem.means}{action}")
+            actions.add(problem.run)
     error_class, label = (FoundCritical, "Critical") if worst == CRITICAL else (FoundWarning, "Warning")
     return error_class(f"{label}: {'; '.join(lines)}.")
 

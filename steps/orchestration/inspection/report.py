@@ -34,7 +34,7 @@ def document(examined: Sequence[CheckedCluster], at: datetime, missing: Missing 
     return {
         "checked_at": at.isoformat(timespec="seconds"),
         "health": health(_all_findings(examined, missing)),
-        "missing": [{"cluster": name, **asdict(finding)} for name, finding in missing],
+        "missing": [{"cluster": name, **finding.as_json()} for name, finding in missing],
         "clusters": [
             {
                 "cluster": cluster.name,
@@ -43,7 +43,8 @@ def document(examined: Sequence[CheckedCluster], at: datetime, missing: Missing 
                 "members": [asdict(member) for member in cluster.inspection.facts.topology.members],
                 "servers": [described(server) for server in cluster.inspection.servers],
                 "volumes": [asdict(volume) for volume in cluster.inspection.volumes],
-                "findings": [asdict(finding) for finding in cluster.findings],
+                "findings": [finding.as_json() for finding in cluster.findings],
+                "next": [each.as_json() for each in cluster.next],
                 "metrics": [asdict(gauge) for gauge in gauges(cluster)],
             }
             for cluster in examined

@@ -9,8 +9,9 @@ from steps.backups.purging.plan import KEEP_SECONDS
 from steps.backups.purging.survey import Survey, survey
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
-from steps.cluster.health.storage import DISK_HIGH, Volume, format_size, resize_command
+from steps.cluster.health.storage import DISK_HIGH, Volume, format_size, resize_advice
 from steps.cluster.resource import Cluster
+from steps.core.advice import Advice, submit
 
 
 def with_remedies(kube: Kube, cluster: Cluster, credentials: Credentials, volumes: Sequence[Volume]) -> list[Volume]:
@@ -25,28 +26,40 @@ def with_remedies(kube: Kube, cluster: Cluster, credentials: Credentials, volume
         if not volume.disk_bytes and (listing := listings.get(volume.pod)):
             used = listing.disk_bytes - listing.free_bytes
             volume = replace(volume, disk_bytes=listing.disk_bytes, used_bytes=used, error="")
-        result.append(replace(volume, remedy=remedy(cluster.name, volume, state)))
+        advice = space_advice(cluster.name, volume, state)
+        result.append(replace(volume, remedy=remedy(cluster.name, volume, state, kube.namespace), advice=advice))
     return result
 
 
-def remedy(cluster: str, volume: Volume, state: Survey) -> str:
-    """Return the command that brings a volume below the warning threshold, or an empty string if it is below it."""
+def remedy(cluster: str, volume: Volume, state: Survey, namespace: str = "") -> str:
+    """Return `space_advice` as text."""
+    return " ".join(f"{each.reason} `{each.command(namespace)}`" for each in space_advice(cluster, volume, state))
+
+
+def space_advice(cluster: str, volume: Volume, state: Survey) -> list[Advice]:
+    """Return what brings a volume below the warning threshold, or nothing if it is below it."""
     if volume.fullest < DISK_HIGH:
-        return ""
+        return []
     used, capacity = volume.fullest_usage
-    resize = f"`{resize_command(cluster, used, max(volume.claimed_bytes, capacity))}`"
+    full = f"The volume of {volume.pod} is {volume.fullest:.0%} full"
+
+    def resize(reason: str) -> Advice:
+        return resize_advice(cluster, reason, used, max(volume.claimed_bytes, capacity))
+
     if (default := state.plans(KEEP_SECONDS).get(volume.pod)) is None:
-        return f"the binary logs cannot be read, so purging cannot help; run {resize}"
-    purge = f"tiphys submit purge-binlogs -p cluster={cluster}"
+        return [resize(f"{full}, and its binary logs cannot be read.")]
+    larger = resize("A larger volume keeps all binary logs.")
     if (used - default.freed_bytes) / capacity < DISK_HIGH:
-        return f"purging frees {format_size(default.freed_bytes)}: run `{purge}`"
+        reason = f"{full}. Purging frees {format_size(default.freed_bytes)}."
+        return [submit("purge-binlogs", reason, cluster=cluster), larger]
     most = state.plans(0)[volume.pod]
     freed = most.freed_bytes + (most.files[-1].size if most.rotate else 0)
+    reason = (
+        f"{full}. Purging frees {format_size(freed)} if it includes the last day. An undo without an archive, or a "
+        "reader outside the cluster, can then no longer use those files."
+    )
+    purge = submit("purge-binlogs", reason, cluster=cluster, keep=0)
     if (used - freed) / capacity < DISK_HIGH:
-        return (
-            f"purging frees {format_size(default.freed_bytes)}, or {format_size(freed)} if no other reader needs the "
-            f"last day: run `{purge} -p keep=0`, or else {resize}"
-        )
-    hold = most.holds[0]
-    kept = "" if most.rotate else f" ({format_size(hold.size)} must be kept: {hold.reason})"
-    return f"purging frees only {format_size(freed)}{kept}; run {resize}"
+        return [purge, larger]
+    kept = "" if most.rotate else f" ({format_size(most.holds[0].size)} must be kept: {most.holds[0].reason})"
+    return [resize(f"{full}, and purging frees only {format_size(freed)}{kept}."), *([purge] if freed > 2**20 else [])]

@@ -5,7 +5,9 @@ from __future__ import annotations
 import os
 from datetime import UTC, datetime
 
+from steps.clients.kube.failures import next_of
 from steps.cluster import client
+from steps.core import advice
 from steps.core.declare import option, step
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
 from steps.orchestration.notify import delivery
@@ -23,15 +25,16 @@ STATUS_VARIABLE = "TIPHYS_WORKFLOW_STATUS"
 def notify(namespace: str, workflow: str) -> None:
     """Send a notification that a run has failed, is waiting for approval or has written an incident report.
 
-    The destinations come from the Secret tiphys-notify. Without that Secret, the step does nothing. The step never
-    fails, because reap later sends any undelivered messages.
+    The destinations come from the Secret tiphys-notify. Without that Secret, the step sends nothing. The step never
+    fails, because reap later sends any undelivered messages. It also writes the final value of the output `next`.
     """
+    entries = [advice.check_cluster("", "The run could not be read.")]
     with contained():
         kube = client.connect(namespace)
-        settings = read_settings(kube)
-        if not settings.destinations:
-            return
         run = Run(kube.get("workflows", workflow), os.environ.get(STATUS_VARIABLE, ""))
+        entries = next_of(run.workflow, run.phase)
+        settings = read_settings(kube)
         # Skip the drills of a game day, because the game day's own notification covers them.
-        if not run.game_day:
+        if settings.destinations and not run.game_day:
             delivery.notify(kube, settings, datetime.now(UTC), lambda rules: rules.hook(run), backlog=False)
+    advice.offer(*entries)

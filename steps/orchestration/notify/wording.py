@@ -7,8 +7,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.failures import describe
+from steps.clients.kube.failures import describe, next_of
 from steps.clients.kube.workflows import supplied_parameters
+from steps.core.advice import check_cluster
 from steps.orchestration.notify.message import ATTENTION, INFORMATION, PROBLEM, RECOVERY, Message, one_line
 from steps.orchestration.notify.run import Run, valid_name
 
@@ -68,7 +69,11 @@ class Wording:
         advice = _ADVICE.get(code or 0, "Read the logs of the run, remove the cause, and start the run again.")
         check = "Check the cluster"
         if valid_name(run.cluster):
-            check += f" with: {self.command(f'submit check-cluster -p cluster={run.cluster} --wait')}"
+            check += f" with: {check_cluster(run.cluster).command(self.namespace)}"
+        if any(each.next for each in run.failures):
+            first = next_of(run.workflow, "Failed")[0]
+            why = "" if first.reason in cause else one_line(first.explanation, 500)
+            advice = f"{why} {first.action(self.namespace)}"
         if run.failures and run.failures[0].step == "drill-approval" and code == 10 and not shutdown:
             outcome, advice = "was not approved", "If the run is still wanted, start it again and approve it."
         elif shutdown == "Terminate":

@@ -12,7 +12,7 @@ from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.tls import SETTING
 from steps.cluster.client import CLUSTERS, Kube
-from steps.cluster.credentials import root_credentials
+from steps.cluster.login import find_login
 from steps.cluster.operator import log as operator_log
 from steps.cluster.operator import names
 from steps.cluster.resource import Cluster
@@ -116,7 +116,7 @@ class Collector:
         ]
         tls_advice = ""
         if resource is not None and self.credentials is None:
-            reading_account = start("Root account", lambda: root_credentials(kube, resource))
+            reading_account = start("Root account", lambda: find_login(kube, resource).credentials)
             self.credentials = reading_account.result()
             if isinstance(reading_account.error, Refused):  # The cluster has no CA with which to verify its servers.
                 tls_advice = str(reading_account.error)

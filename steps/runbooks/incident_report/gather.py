@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass
@@ -10,6 +9,7 @@ from typing import Generic, TypeVar
 
 from steps.clients.kube.errors import Forbidden
 from steps.core import polling
+from steps.core.threads import start_daemon
 from steps.runbooks.incident_report.evidence import Gap
 
 T = TypeVar("T")
@@ -62,19 +62,9 @@ class Gatherer:
     def start(self, source: str, read: Callable[[], T], *, grant: str = REAPPLY, remedy: str = "") -> Reading[T]:
         """Start reading a source in a daemon thread.
 
-        A thread pool is not used, because it would wait for a hung read before the step could exit.
-
         Args:
             grant: Advice if Kubernetes forbids the read.
             remedy: Advice for any other failure.
         """
-        future: Future[T] = Future()
-
-        def run() -> None:
-            try:
-                future.set_result(read())
-            except Exception as error:  # The report must be written even if a source fails.
-                future.set_exception(error)
-
-        threading.Thread(target=run, daemon=True).start()
+        future = start_daemon(read)
         return Reading(source, future, self.seconds, polling.now() + self.seconds, grant, remedy, self.gaps)

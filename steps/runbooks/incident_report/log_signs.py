@@ -8,13 +8,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
+from steps.cluster.health.outage import DISK_FULL
 from steps.runbooks.incident_report.error_log import Line
 from steps.runbooks.incident_report.signs import Kind, Sign, within
 
-DISK_FULL = re.compile(
-    r"Disk is full|Operating system error number 28 |Error number 28 means"
-    r"|Error writing file '[^']*' \((OS )?errno:? 28 "
-)
 APPLIER_ERROR = re.compile("The applier thread execution was aborted|Fatal error during execution on the Applier")
 EXPELLED = re.compile("Member was expelled from the group")
 NO_MAJORITY = re.compile("This server is not able to reach a majority of members in the group. This server will now")

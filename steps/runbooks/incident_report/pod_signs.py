@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import conditions, name_of
 from steps.cluster.operator.names import data_claim
+from steps.cluster.health.outage import DAMAGED, DISK_FULL
 from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 from steps.runbooks.incident_report import error_log, log_signs
@@ -39,7 +40,6 @@ _STARTUP_FAILURES = {
     Kind.CRASHED: "mysqld crashes",
     Kind.START_FAILED: "mysqld aborts with an error",
 }
-_DAMAGED = re.compile(r"[Cc]orrupt|[Cc]hecksum mismatch|Failed to initialize DD Storage Engine")
 _DISRUPTIONS = {"DeletionByTaintManager": Kind.NODE_LOST, "DeletionByPodGC": Kind.NODE_LOST}
 
 
@@ -99,7 +99,7 @@ def _explain_exit(ended: Object, lines: Sequence[error_log.Line]) -> tuple[Kind,
         return Kind.OOM_KILLED, "", []
     if code == 137:
         return Kind.KILLED, "", ["Kubernetes reports no OOM kill, and no Event says that the kubelet stopped it."]
-    if found := matching(log_signs.DISK_FULL):
+    if found := matching(DISK_FULL):
         return Kind.DISK_FULL, "", [*map(str, found)]
     assertion, signal = matching(r"(\[FATAL\] |Assertion failure)"), matching(r"mysqld got signal \d+$")
     if assertion or signal:
@@ -137,7 +137,7 @@ def _reports_damage(evidence: Evidence, sign: Sign) -> bool:
     logs = [text for run, text in evidence.logs.items() if (run.pod, run.container) == (sign.pod, SERVER)]
     lines = (line for text in logs for line in error_log.parse(sign.pod, text))
     return any(
-        line.level == "error" and within(line.at, sign.at, 120, 5) and _DAMAGED.search(line.text) for line in lines
+        line.level == "error" and within(line.at, sign.at, 120, 5) and DAMAGED.search(line.text) for line in lines
     )
 
 

@@ -15,6 +15,7 @@ from steps.cluster.topology import majority_topology, read_views, server_address
 from steps.cluster.waiting import read_cluster
 from steps.core.log import log
 from steps.core.polling import poll
+from steps.orchestration.diagnosis.diagnose import Diagnosis, diagnose_cluster
 from steps.orchestration.inspection.judge import judge_facts
 from steps.runbooks.incident_report.evidence import Evidence
 from steps.runbooks.incident_report.gather import Gatherer
@@ -53,9 +54,13 @@ def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds
 
 
 def check(kube: Kube, cluster: str, credentials: Credentials | None) -> list[Finding]:
-    """Run the checks of check-cluster that cover the group, the Routers and the servers."""
+    """Run the diagnosis, and the checks of check-cluster that cover the group, the Routers and the servers."""
+    return check_and_advise(kube, cluster, credentials)[0]
+
+
+def check_and_advise(kube: Kube, cluster: str, credentials: Credentials | None) -> tuple[list[Finding], Diagnosis]:
     if credentials is None:
-        return [unknown("health", "the root account could not be read")]
+        return [unknown("health", "the root account could not be read")], Diagnosis()
 
     def group() -> list[Finding]:
         snapshot = read_cluster(kube, cluster, credentials)
@@ -68,8 +73,10 @@ def check(kube: Kube, cluster: str, credentials: Credentials | None) -> list[Fin
 
     gatherer = Gatherer(HEALTH_SECONDS)
     readings = [gatherer.start("health", group), gatherer.start("servers", each_server)]
-    findings = [finding for reading in readings for finding in reading.result() or []]
-    return findings + [unknown(gap.source, gap.reason) for gap in gatherer.gaps]
+    diagnosis = gatherer.start("diagnosis", lambda: diagnose_cluster(kube, cluster)).result() or Diagnosis()
+    findings = diagnosis.explain([finding for reading in readings for finding in reading.result() or []])
+    findings += [unknown(gap.source, gap.reason) for gap in gatherer.gaps]
+    return [each.in_namespace(kube.namespace) for each in findings], diagnosis
 
 
 def overall(findings: Sequence[Finding], evidence: Evidence) -> str:

@@ -16,6 +16,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.health.finding import CRITICAL, OK, SEVERITIES, WARNING, Finding
+from steps.core.advice import Advice
 from steps.core.documents import lookup
 from steps.core.report import page
 from steps.core.report.page import Tile
@@ -40,7 +41,7 @@ SHARING = (
 
 
 def document(
-    evidence: Evidence, cause: Cause, findings: Sequence[Finding], reason: str, run: str, redactor: Redactor
+    evidence: Evidence, cause: Cause, findings: Sequence[Finding], reason: str, run: str, redactor: Redactor, advised: Sequence[Advice] = ()
 ) -> dict[str, Any]:
     """Return the contents of report.json, without secrets."""
     now = evidence.at
@@ -50,7 +51,7 @@ def document(
         "headline": wording.headline(cause, evidence),
         "state": wording.state_now(cause, evidence),
         "summary": wording.summary(cause, evidence),
-        "advice": wording.advice(cause, evidence),
+        "advice": wording.advice(cause, evidence, advised),
         "evidence": cause.proof,
         "other_incidents": [wording.headline(each, evidence) for each in cause.earlier],
         "crash_dumps": [
@@ -60,7 +61,7 @@ def document(
         ],
         "members": _members(evidence),
         "members_at_first": _members(evidence.first) if evidence.first else [],
-        "findings": [asdict(each) for each in sorted(findings, key=lambda each: -SEVERITIES.index(each.severity))],
+        "findings": [each.as_json() for each in sorted(findings, key=lambda each: -SEVERITIES.index(each.severity))],
         "not_collected": [asdict(gap) for gap in (*evidence.gaps, *_expired(evidence, cause))],
     }
     rows = [

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import json
 import os
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import click
 
 from steps.cluster import client
-from steps.cluster.health.finding import unknown
+from steps.cluster.health.finding import OK, unknown
+from steps.core import advice
+from steps.orchestration.diagnosis.diagnose import Diagnosis
 from steps.cluster.waiting import FAILOVER_SECONDS
 from steps.core.declare import TargetOptions, artifact, option_field, parameter, step
 from steps.core.documents import lookup
@@ -89,15 +91,19 @@ def incident_report(options: IncidentReportOptions) -> IncidentReportOutputs:
         present.wait_for_primary(kube, cluster, collector.credentials, options.wait_seconds)
         evidence = collector.collect(start).after(evidence)
     if evidence.is_state_unknown:
-        findings = [unknown("health", "no server's certificate could be verified")]
+        findings, diagnosis = [unknown("health", "no server's certificate could be verified")], Diagnosis()
     else:
-        findings = present.check(kube, cluster, collector.credentials)
+        findings, diagnosis = present.check_and_advise(kube, cluster, collector.credentials)
 
     objects = [evidence.resource or {}, *evidence.seen_servers, *evidence.routers]
     redactor = Redactor(collector.secrets | inline_secrets(objects))
     run = os.environ.get("TIPHYS_WORKFLOW", "")
     reason = redactor.text(options.reason or "")[:REASON_LENGTH]
-    document = report.document(evidence, _diagnose(evidence), findings, reason, run, redactor)
+    document = report.document(evidence, _diagnose(evidence), findings, reason, run, redactor, diagnosis.advice)
+    entries = diagnosis.next(cluster, findings)
+    if not entries and document["health"] != OK:
+        entries = [advice.manual(document["advice"], document["summary"])]
+    advice.offer(*(replace(each, reason=redactor.text(each.reason)) for each in entries))
     for gap in document["not_collected"]:
         log("evidence-missing", **gap)
     folder = outputs_folder()

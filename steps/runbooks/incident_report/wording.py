@@ -5,11 +5,13 @@ Both are sent to chat, so they consist of fixed text and object names, and never
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime
 
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tls import SETTING
 from steps.cluster.health.outage import explain_outage, repair_command
+from steps.core.advice import Advice
 from steps.runbooks.incident_report.cause import Cause
 from steps.runbooks.incident_report.evidence import Evidence
 from steps.runbooks.incident_report.pod_signs import startup_failures
@@ -84,7 +86,7 @@ _TEXTS = {
         "The primary was changed on request",
         "No server failed. If the change was not planned, find out who called group_replication_set_as_primary.",
     ),
-    Kind.OWN_RUN: ("", "Check the result of that run with `tiphys logs {detail}`."),
+    Kind.OWN_RUN: ("", "Check the result of that run with `tiphys logs {detail} -n {namespace}`."),
     Kind.UNKNOWN: ("", "Read the timeline in the report, and its list of what was not collected."),
     Kind.NONE: (
         "No failure of a server was found since {since}",
@@ -151,8 +153,10 @@ def summary(cause: Cause, evidence: Evidence) -> str:
     return f"{headline(cause, evidence)} {state_now(cause, evidence)}"
 
 
-def advice(cause: Cause, evidence: Evidence) -> str:
-    parts = [_TEXTS[cause.kind][1].format(detail=cause.detail)]
+def advice(cause: Cause, evidence: Evidence, advised: Sequence[Advice] = ()) -> str:
+    """Return the first step that the diagnosis has `advised`, followed by the advice about the past failure."""
+    now = [f"{each.explanation} {each.manual or f'Run `{each.command(evidence.namespace)}`.'}\n" for each in advised[:1]]
+    parts = [_TEXTS[cause.kind][1].format(detail=cause.detail, namespace=evidence.namespace)]
     if cause.kind is Kind.CRASHED and cause.detail == "signal 6":
         parts.append("Signal 6 without an assertion failure may have been sent by another process.")
     if cause.kind in (Kind.NEVER_STARTED, Kind.CLUSTER_DELETED):
@@ -162,16 +166,16 @@ def advice(cause: Cause, evidence: Evidence) -> str:
         caution = "Then run incident-report again. Until then, do not restart servers or delete pods or volumes."
         parts[:0] = [evidence.tls_advice, caution]
     elif not evidence.primaries:
-        parts[:0] = ["Do not delete pods or volumes.", _outage_advice(evidence)]
+        parts[:0] = ["Do not delete pods or volumes.", *([] if now else [_outage_advice(evidence)])]
     elif len(evidence.online) < len(evidence.expected_pods):
         parts.append("Do not restart or drain another member until check-cluster shows all of them ONLINE.")
-    return " ".join(parts)
+    return "".join(now) + " ".join(parts)
 
 
 def _outage_advice(evidence: Evidence) -> str:
     """Return the sentences that say whether to wait for the operator or to repair the cluster."""
     executed = {pod: GtidSet.parse(member.executed) for pod, member in evidence.members.items()}
     outage = explain_outage(evidence.topology, evidence.servers, executed, evidence.at, startup_failures(evidence))
-    command = repair_command(evidence.cluster)
-    text = outage.advice(evidence.cluster).replace(command, f"`{command}`")
+    command = repair_command(evidence.cluster, evidence.namespace)
+    text = outage.advice(evidence.cluster, evidence.namespace).replace(command, f"`{command}`")
     return f"{text[0].upper()}{text[1:]}."

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from concurrent.futures import Future
 from contextlib import closing
-from threading import Thread
 
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.clients.mysql.gtid import GtidSet
@@ -12,6 +10,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.core.errors import StepError
+from steps.core.threads import start_daemon
 
 ARCHIVE_SECONDS = 15.0
 """Timeout for reading the archive. The outage may have affected S3 too, and must not last longer because of that."""
@@ -21,10 +20,8 @@ def read_archived(cluster: Cluster) -> tuple[GtidSet | None, str]:
     """Return the transactions in a cluster's current binlog history, or None and the reason why they are unknown."""
     if cluster.labels.get(BINLOGS_LABEL) != "on":
         return None, "not enabled"
-    result: Future[tuple[GtidSet | None, str]] = Future()
-    Thread(target=lambda: result.set_result(_read(cluster)), daemon=True).start()
     try:
-        return result.result(ARCHIVE_SECONDS)
+        return start_daemon(lambda: _read(cluster)).result(ARCHIVE_SECONDS)
     except TimeoutError:
         return None, f"not read, because S3 did not respond within {ARCHIVE_SECONDS:.0f} s"
 

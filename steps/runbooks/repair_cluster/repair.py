@@ -7,7 +7,9 @@ from dataclasses import replace
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.divergence import ADVICE
+from steps.cluster.repair.lockout import REFUSALS
+from steps.core import advice
+from steps.orchestration.diagnosis.group import rebuild_advice
 from steps.cluster.locks.hold import HeldLock
 from steps.cluster.repair import actions
 from steps.cluster.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan
@@ -18,7 +20,7 @@ from steps.core.errors import Refused, StepError, Temporary, TimedOut, VerdictFa
 from steps.core.log import log
 from steps.core.polling import now, poll
 from steps.core.report.text import wrapped
-from steps.runbooks.repair_cluster.wording import describe_result, rebuild_commands
+from steps.runbooks.repair_cluster.wording import describe_outsiders, describe_result
 
 LOOK_SECONDS = 0.5
 SETTLE_SECONDS = 30.0
@@ -183,6 +185,8 @@ class Repair:
             host, port, route = kube.service_address(cluster), ROUTER_RW_PORT, "through the Router"
         else:
             host, port, route = primary[plan.source], SERVER_PORT, "on the primary"
+        if (error := survey.servers[plan.source].write_error) in REFUSALS:
+            raise Temporary(f"{plan.source} rejects the writes of ordinary accounts with error {error}.")
         prove_write(host, port, primary, self._surveyor.credentials)
         if not self._was_written:
             log("cluster-writable", primary=plan.source, seconds=round(now() - self._started, 1))
@@ -196,8 +200,7 @@ class Repair:
         for pod in group:
             if pod != plan.source and self._surveyor.differs(survey, plan.source, pod):
                 raise VerdictFail(
-                    f"{survey.cluster} accepts writes, but {pod} is in the group with other data than {plan.source}. "
-                    f"To repair the cluster, {ADVICE}."
+                    f"{survey.cluster} accepts writes, but {pod} is in the group with other data than {plan.source}."
                 )
         failed = [
             Outsider(action.pod, f"it could not rejoin: {self._errors.get(action.pod, 'see its log')}")
@@ -212,7 +215,8 @@ class Repair:
         if recovering := _recovering(survey):
             headline += f" Still catching up: {', '.join(recovering)}."
         lines = [line for each in self._saved("spreads") for line in wrapped(f"Spread to all members: {each}.")]
-        lines += rebuild_commands(survey.cluster, [*plan.outsiders, *failed], self._surveyor.kube.namespace)
+        lines += describe_outsiders([*plan.outsiders, *failed])
+        advice.offer(*(rebuild_advice(survey.cluster, replace(each, reason="it could not rejoin")) for each in failed))
         for pod in self._saved("unchecked"):
             if pod in survey.absent:
                 lines.append(f"Rebuild {pod} even if it starts again: it could rejoin with different data.")
@@ -235,9 +239,9 @@ class Repair:
 
 
 def _must_act_first(plan: Plan) -> bool:
-    """Return whether the Routers do not know the primary, or a write could let a diverged server rejoin."""
+    """Return whether a write would not reach the primary, or could let a diverged server rejoin."""
     return any(
-        action.kind is Kind.EXCLUDE or (action.kind is Kind.REGISTER and action.pod == plan.source)
+        action.kind in (Kind.EXCLUDE, Kind.UNLOCK) or (action.kind is Kind.REGISTER and action.pod == plan.source)
         for action in plan.actions
     )
 

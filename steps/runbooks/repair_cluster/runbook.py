@@ -14,6 +14,7 @@ RUNBOOK = Declaration(
     approval=True,
     account="tiphys-repairs",
     cluster_lock=True,
+    cures=True,
 )
 
 STEPS = {

@@ -13,6 +13,13 @@ from steps.cluster.repair.plan import Request, make_plan
 from steps.cluster.repair.survey import Surveyor
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import pod_name
+from steps.cluster.health.finding import Finding, advice_of
+from steps.cluster.login import find_login
+from steps.core.advice import offer_only
+from steps.orchestration.diagnosis import causes
+from steps.orchestration.diagnosis.group import repair_advice
+from steps.orchestration.diagnosis.resources import Resources, read_resources
+from steps.orchestration.diagnosis.follow_up import remaining_advice
 from steps.core.declare import StepOption, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused
 from steps.core.log import log
@@ -96,7 +103,7 @@ class RepairPreflightOutputs:
 @dataclass(frozen=True)
 class RepairClusterOutputs:
     new_primary: str = parameter("Pod of the primary after the repair.", is_global=True)
-    summary: str = parameter("The actions taken, and the commands for members that are still out.", is_global=True)
+    summary: str = parameter("The actions taken, and the members that are still out.", is_global=True)
 
 
 class RepairCluster(Change[RepairOptions, RepairClusterOutputs]):
@@ -122,31 +129,48 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs]):
         # The archive can only add a refusal that accept=unreachable waives, and the preflight has shown its content.
         skips_archive = self.required is not None and self.request.accept_unreachable
         archived, self.archive_note = (None, "") if skips_archive else read_archived(resource)
+        self.login = find_login(self.kube, resource)
+        self.credentials = self.login.credentials
         self.surveyor = Surveyor(self.kube, self.cluster, self.credentials, self.request.winner, archived)
         for _ in poll(SETTLE_SECONDS, interval=1):
             self.survey = self.surveyor.survey()
             self.repairs = make_plan(self.survey, self.request)
             # `Repair` judges a resumed run, because only it knows what the earlier attempt has done.
             refusals = [] if self.interrupted else list(self.repairs.refusals)
-            if not (refusals and self.repairs.may_clear):
+            resources = read_resources(self.kube, resource, self.credentials, self.survey)
+            obstacles = self._obstacles(resources)
+            if obstacles or not (refusals and self.repairs.may_clear):
                 break
+        advice = repair_advice(self.survey, self.request, self.repairs, resources, self.options.namespace)
+        if obstacles:
+            refusals, advice = [each.seen for each in obstacles], advice_of(self.cluster, obstacles[:1])
+        self.advice = advice
         return Plan(
             refusals=refusals,
+            advice=advice if refusals else (),
             scope=scope(self.survey, self.repairs),
             may_grow="the number of transactions and the list of members to rejoin",
             state=locks.takeover_state(self.kube, self.cluster, self.workflow),
             seconds=self.seconds + LOCK_MARGIN_SECONDS,
         )
 
+    def _obstacles(self, resources: Resources) -> list[Finding]:
+        """Return the causes that a repair cannot remove, and because of which it would hang or achieve nothing."""
+        plan = self.repairs
+        if self.login.root_error and not self.login.is_operator:
+            return causes.rejected_secret(self.resource, self.login)
+        can_help = not plan.refusals and any(each.pod and each.pod not in resources.exhausted for each in plan.actions)
+        found = [each for pod, each in resources.exhausted.items() if pod == plan.source or not can_help]
+        is_locked = any(status.lock_holders for status in self.survey.servers.values())
+        return found + (causes.blocked_primary(self.survey, self.options.namespace) if is_locked else [])
+
     def lock_refusals(self) -> list[str]:
         return locks.lock_refusals(self.kube, self.cluster, self.workflow, is_running=self.repairs.is_running)
 
     def describe(self, plan: Plan, heading: str) -> str:
-        if self.dry_run and not plan.refusals:
-            heading += " To repair, add -p dry-run=false."
         repairs = replace(self.repairs, refusals=tuple(plan.refusals))
         notes = locks.blocking_runs(self.kube, self.cluster, self.workflow)
-        text = describe_plan(self.survey, repairs, self.archive_note, notes, self.options.namespace)
+        text = describe_plan(self.survey, repairs, self.archive_note, notes)
         return f"{heading}\n{text}".lstrip()
 
     def describe_refusal(self, plan: Plan) -> str:
@@ -175,6 +199,8 @@ def repair_preflight(options: RepairPreflightOptions) -> RepairPreflightOutputs:
     """Show the state of each member and the plan for the repair. A dry run ends after this step."""
     repair = RepairCluster(options)
     outputs = repair.preflight(repair.preflight_outputs)
+    if options.dry_run:
+        offer_only(*(repair.advice or remaining_advice(RUNBOOK.name, vars(options))))
     log("plan-made", plan=outputs.plan, dry_run=options.dry_run)
     return outputs
 

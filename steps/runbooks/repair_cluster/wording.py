@@ -14,7 +14,7 @@ _DESCRIBED_GTIDS = re.compile(r"[\d,]+ transactions? \([^)]*\)")
 """Matches a result of `describe_gtids`."""
 
 
-def describe_plan(survey: Survey, plan: Plan, archive_note: str, notes: Iterable[str], namespace: str = "") -> str:
+def describe_plan(survey: Survey, plan: Plan, archive_note: str, notes: Iterable[str]) -> str:
     """Describe the members, the actions and the possible losses. A refused plan has reasons instead of actions."""
     lines = wrapped(f"{survey.cluster}: {plan.situation}")
     for pod in survey.pods:
@@ -23,12 +23,12 @@ def describe_plan(survey: Survey, plan: Plan, archive_note: str, notes: Iterable
     if plan.source and not plan.is_running:
         lines += [f"Start from {plan.source}, which has:", *(f"  {part}" for part in _gtid_lines(survey, plan.source))]
     if plan.refusals:
-        choices = [line for choice in plan.choices for line in _choice(survey.cluster, namespace, *choice)]
+        choices = [line for choice in plan.choices for line in _choice(*choice)]
         return "\n".join([*lines, *_section("Refused:", plan.refusals), *choices, *notes])
     lines += numbered([*(action.text for action in plan.actions), "write through the Router"])
     lines += _section("Spreads to all members:", plan.spreads)
     lines += _section("Could be lost:", plan.losses)
-    return "\n".join([*lines, *rebuild_commands(survey.cluster, plan.outsiders, namespace), *notes])
+    return "\n".join([*lines, *describe_outsiders(plan.outsiders), *notes])
 
 
 def scope(survey: Survey, plan: Plan) -> list[str]:
@@ -37,6 +37,7 @@ def scope(survey: Survey, plan: Plan) -> list[str]:
     The other actions lose no data, and depend on how far the operator has got with its own repair.
     """
     phrases = [f"keeping {action.pod} out of the group" for action in plan.actions if action.kind is Kind.EXCLUDE]
+    phrases += [f"turning off {name}" for each in plan.actions if each.kind is Kind.UNLOCK for name in each.values]
     source = survey.servers.get(plan.source)
     # A running group keeps its data, whichever member is the primary. One that rejects members may be restarted.
     if source and (not plan.is_running or source.rejects_members):
@@ -51,32 +52,14 @@ def describe_result(headline: str, actions: list[str], losses: list[str], comman
     return "\n".join([*wrapped(headline), *done, *_section("Could be lost:", losses), *commands])
 
 
-def rebuild_commands(cluster: str, outsiders: Iterable[Outsider], namespace: str = "") -> list[str]:
-    """Return the lines that name each member that stays out of the group, and the command that rebuilds it."""
-    lines = []
-    for each in outsiders:
-        accept = f" -p accept={each.accept}" if each.accept else ""
-        lines += wrapped(f"{each.pod} stays out: {each.reason}. To replace its data, run:")
-        lines.append(_command("rebuild-member", cluster, namespace, f"-p member={each.pod}{accept}"))
-    return lines
+def describe_outsiders(outsiders: Iterable[Outsider]) -> list[str]:
+    return [line for each in outsiders for line in wrapped(f"{each.pod} stays out: {each.reason}.")]
 
 
-def _choice(cluster: str, namespace: str, request: Request, plan: Plan) -> list[str]:
-    """Describe the result of starting from one server. The command is shown only if it would not be refused."""
+def _choice(request: Request, plan: Plan) -> list[str]:
+    """Describe the result of starting from one server."""
     effects = [f"spreads to all members: {each}" for each in plan.spreads]
-    effects += [f"not kept: {each}" for each in plan.losses]
-    lines = _section(f"With from={request.winner}:", effects)
-    if plan.refusals:
-        return lines
-    accept = " -p accept=unreachable" if request.accept_unreachable else ""
-    fenced = f" -p fenced={','.join(sorted(request.fenced))}" if request.fenced else ""
-    parameters = f"-p from={request.winner}{accept}{fenced} -p dry-run=false"
-    return [*lines, _command("repair-cluster", cluster, namespace, parameters)]
-
-
-def _command(runbook: str, cluster: str, namespace: str, parameters: str) -> str:
-    scope = f" -n {namespace}" if namespace else ""
-    return f"  tiphys submit {runbook}{scope} -p cluster={cluster} {parameters} --wait"
+    return _section(f"With from={request.winner}:", [*effects, *(f"not kept: {each}" for each in plan.losses)])
 
 
 def _member(survey: Survey, pod: str) -> str:

@@ -1,0 +1,91 @@
+"""The causes of an incident that the servers report. The texts are sent to chat, so they never quote a server."""
+
+from __future__ import annotations
+
+from steps.cluster.health.finding import CRITICAL, WARNING, Finding
+from steps.cluster.login import WRONG_PASSWORD, Login, sql_command
+from steps.cluster.repair.lockout import LOCK_TIMEOUT
+from steps.cluster.repair.state import Survey
+from steps.cluster.resource import Cluster
+from steps.cluster.secret_advice import disagreement_advice
+from steps.core.advice import Advice, check_cluster, manual, submit
+from steps.core.report.text import counted, join_names
+
+
+def then_check(action: str, reason: str, cluster: str, namespace: str, *commands: str) -> Advice:
+    """Return advice for a person, which ends with the command that diagnoses the cluster again."""
+    check = check_cluster(cluster).command(namespace)
+    return manual("\n".join([f"{action}, then check the cluster again:", *commands, check]), reason)
+
+
+def rejected_secret(cluster: Cluster, login: Login) -> list[Finding]:
+    if not login.root_error:
+        return []
+    seen = f"MySQL rejects the account in Secret {cluster.root_secret} (error {login.root_error})"
+    if login.root_error != WRONG_PASSWORD:
+        action = "Unlock the account or renew its password with ALTER USER on the primary, as the user localroot"
+    else:
+        action = f"Put the password that MySQL has into Secret {cluster.root_secret}"
+    advice = [then_check(action, f"{seen}.", cluster.name, cluster.namespace)]
+    if login.is_operator and login.root_error == WRONG_PASSWORD:
+        advice = disagreement_advice(cluster.namespace, cluster)
+    return [Finding("root Secret", CRITICAL, seen, "backups and most runbooks cannot log in", advice=advice)]
+
+
+def blocked_primary(survey: Survey, namespace: str) -> list[Finding]:
+    """Report a primary whose writes wait for its backlog or for a global read lock."""
+    findings = []
+    for pod, status in survey.servers.items():
+        if status.backlog:
+            check, seen = "backlog", f"the new primary {pod} has yet to apply {counted(status.backlog, 'transaction')}"
+        elif status.write_error == LOCK_TIMEOUT and status.lock_holders:
+            check, seen = "read lock", f"the primary {pod} has a global read lock"
+        else:
+            continue
+        action, commands = "Wait for it without restarting the server", []
+        if status.lock_holders:
+            action = "End the sessions that hold the locks, which rolls back their open transactions"
+            commands = [sql_command(namespace, pod, "; ".join(f"KILL {each}" for each in status.lock_holders))]
+        advice = then_check(action, f"Writes wait, because {seen}.", survey.cluster, namespace, *commands)
+        findings.append(Finding(check, CRITICAL, seen, "the statements of applications wait", advice=[advice]))
+    return findings
+
+
+def lockouts(survey: Survey, cluster: Cluster) -> list[Finding]:
+    """Report the settings that keep applications from connecting or writing, although root may still do so."""
+    findings = []
+    for pod, status in survey.servers.items():
+        if status.lockouts:
+            seen = f"{pod} has {join_names(status.lockouts)} set or persisted"
+            impact = "applications cannot use this server, now or after its next restart"
+            advice = submit("repair-cluster", f"{seen}.", cluster=survey.cluster, dry_run=False)
+            findings.append(Finding("lock-out", CRITICAL, seen, impact, advice=[advice]))
+        elif status.write_error == WRONG_PASSWORD and cluster.router_count:
+            seen = f"{pod} rejects the account in the Routers' Secret"
+            both = disagreement_advice(cluster.namespace, cluster, "router")
+            findings.append(Finding("Router Secret", CRITICAL, seen, "a new Router cannot start", advice=both))
+    return findings
+
+
+def clones(survey: Survey, namespace: str) -> list[Finding]:
+    findings = []
+    for pod in (pod for pod, status in survey.servers.items() if status.is_cloning):
+        seen = f"{pod} is receiving a clone"
+        advice = then_check("Wait until it has restarted and joined", f"{seen}.", survey.cluster, namespace)
+        findings.append(Finding("clone", WARNING, seen, "an interruption starts the copy again", advice=[advice]))
+    return findings
+
+
+def broken_channels(survey: Survey) -> list[Finding]:
+    return [
+        Finding(
+            "channel",
+            WARNING,
+            f"the replication channel {name!r} on {pod} has error {error}",
+            "the cluster no longer receives that source's changes",
+            f"on {pod}, read the error with SHOW REPLICA STATUS; correct it and run START REPLICA, or remove the "
+            "channel with STOP REPLICA and RESET REPLICA ALL, each FOR CHANNEL",
+        )
+        for pod, status in survey.servers.items()
+        for name, error in status.channel_errors.items()
+    ]

@@ -1,0 +1,93 @@
+"""Finds the causes of an incident, and the next step towards its end. Nothing is changed."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from steps.backups.status.divergence import diverged_findings
+from steps.cluster.client import Kube
+from steps.cluster.divergence import MemberComparison, compare_members
+from steps.cluster.health.facts import Facts
+from steps.cluster.health.finding import CRITICAL, WARNING, Finding, advice_of
+from steps.cluster.health.members import judge_saturation
+from steps.cluster.health.read_facts import read_errant
+from steps.cluster.login import Login, find_login
+from steps.cluster.repair.plan import Request, make_plan
+from steps.cluster.repair.survey import Surveyor
+from steps.cluster.waiting import ClusterSnapshot, read_cluster
+from steps.core.advice import Advice
+from steps.orchestration.diagnosis import causes, group
+from steps.orchestration.diagnosis.resources import read_resources
+
+_CONSEQUENCES = ("quorum", "primary", "members", "pods", "writes", "reads", "routers", "operator", "servers")
+"""The checks that fail in most incidents, whatever the cause."""
+
+
+@dataclass(frozen=True)
+class Diagnosis:
+    """The causes that were found, and the ways to remove the first one, best first."""
+
+    causes: Sequence[Finding] = ()
+    advice: Sequence[Advice] = ()
+
+    def explain(self, findings: Sequence[Finding]) -> list[Finding]:
+        """Put the causes before other findings, and replace the advice of those that are only consequences."""
+        result = list(self.causes)
+        explained = {(each.check, each.severity) for each in self.causes}
+        for each in findings:
+            if self.advice and each.check in _CONSEQUENCES and each.run:
+                each = replace(each, run="", advice=self.advice)
+            if (each.check, each.severity) not in explained:
+                result.append(each)
+        return result
+
+    def next(self, cluster: str, findings: Sequence[Finding] = ()) -> list[Advice]:
+        """Return the output `next`. The advice of other findings is given once the incident is over."""
+        problems = [each for level in (CRITICAL, WARNING) for each in findings or self.causes if each.severity == level]
+        return list(self.advice) or advice_of(cluster, problems)
+
+
+def diagnose_cluster(kube: Kube, cluster: str) -> Diagnosis:
+    login = find_login(kube, kube.cluster(cluster))
+    return diagnose(kube, read_cluster(kube, cluster, login.credentials), login)
+
+
+def diagnose(
+    kube: Kube,
+    snapshot: ClusterSnapshot,
+    login: Login,
+    facts: Facts | None = None,
+    comparison: MemberComparison | None = None,
+) -> Diagnosis:
+    """Diagnose a cluster as far as the step's permissions allow. Pass `facts` and `comparison` if they were read."""
+    cluster, credentials, namespace = snapshot.cluster, login.credentials, kube.namespace
+    survey = Surveyor(kube, cluster.name, credentials).survey()
+    resources = read_resources(kube, cluster, credentials, survey)
+    secret = causes.rejected_secret(cluster, login)
+    obstacles = [
+        *([] if login.is_operator else secret),
+        *resources.exhausted.values(),
+        *judge_saturation(snapshot.topology, namespace),
+        *causes.blocked_primary(survey, namespace),
+    ]
+    lockouts, clones, diverged = causes.lockouts(survey, cluster), causes.clones(survey, namespace), []
+    if snapshot.topology.quorum and not obstacles:
+        errant = facts.errant if facts else read_errant(snapshot, credentials)
+        comparison = comparison or compare_members(snapshot.topology, credentials)
+        diverged = diverged_findings(kube, snapshot, credentials, errant or {}, comparison)
+    plan = make_plan(survey, Request())
+    to_rebuild = {each.parameters.get("member") for each in advice_of(cluster.name, diverged)}
+    if plan.is_running:
+        plan = replace(plan, actions=tuple(each for each in plan.actions if not group.is_futile(each, to_rebuild)))
+    # Each cure needs those before it. For example, a password can be changed only in a group that accepts writes.
+    stages = (
+        advice_of(cluster.name, obstacles[:1]),
+        group.repair_advice(survey, Request(), plan, resources, namespace),
+        advice_of(cluster.name, [*secret, *lockouts][:1]),
+        advice_of(cluster.name, clones),
+        advice_of(cluster.name, diverged),
+        group.outsider_advice(survey, plan, resources, namespace),
+    )
+    found = [*obstacles, *lockouts, *(secret if login.is_operator else []), *clones, *diverged]
+    return Diagnosis([*found, *resources.warnings, *causes.broken_channels(survey)], next(filter(None, stages), []))

@@ -1,0 +1,68 @@
+"""The advice of a step that gives none itself."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from steps.cluster import client
+from steps.core.advice import CLAIMS, Advice, Risk, check_cluster, manual
+from steps.core.log import log
+from steps.core.parameters import as_text
+from steps.core.runbook import Declaration, Disruption, declarations
+from steps.core.threads import start_daemon
+from steps.orchestration.manifest import arguments_of
+
+DIAGNOSIS_SECONDS = 60
+
+
+def follow_up(runbook: str, values: Mapping[str, Any], *, is_refused: bool) -> list[Advice]:
+    """Return the real run after a dry run, and the advice of the diagnosis after a refusal or a cure."""
+    declaration = declarations().get(runbook)
+    if values.get("dry_run") and not is_refused:
+        return _contained(values, lambda kube: [_real_run(kube, runbook, declaration)])
+    if is_refused or (declaration and declaration.cures) or values.get("allow_diverged"):
+        return remaining_advice(runbook, values)
+    return []
+
+
+def remaining_advice(runbook: str, values: Mapping[str, Any]) -> list[Advice]:
+    """Diagnose the cluster, and return its advice without the run that has just ended."""
+    return _contained(values, lambda kube: _remaining(kube, runbook, values))
+
+
+def _contained(values: Mapping[str, Any], read: Callable[[client.Kube], list[Advice]]) -> list[Advice]:
+    try:
+        return start_daemon(lambda: read(client.connect(values["namespace"]))).result(DIAGNOSIS_SECONDS)
+    except Exception as error:  # The result of the run must not depend on its advice.
+        log("diagnosis-failed", why=str(error) or type(error).__name__)
+        return [check_cluster(values["cluster"], "The state after the run is unknown.")]
+
+
+def _real_run(kube: client.Kube, runbook: str, declaration: Declaration | None) -> Advice:
+    parameters = arguments_of(kube.get("workflows", os.environ["TIPHYS_WORKFLOW"])) | {"dry-run": "false"}
+    reason, risk = "The dry run found no obstacle.", Risk.NONE
+    if declaration is None or "data" in declaration.changes or not declaration.needs_approval:
+        reason, risk = f"{reason} Anything that its plan deletes or replaces is lost.", Risk.DATA_LOSS
+    elif set(declaration.disruptions.values()) - {Disruption.NONE, Disruption.CREATE}:
+        risk = Risk.DOWNTIME
+    advice = Advice(reason=reason, risk=risk, runbook=runbook, parameters=parameters)
+    if claims := [name for name in CLAIMS if parameters.get(name, "") not in ("", "false")]:
+        return manual(f"Make sure that {claims[0]} is true, then run:\n{advice.command(kube.namespace)}", reason, risk)
+    return advice
+
+
+def _remaining(kube: client.Kube, runbook: str, values: Mapping[str, Any]) -> list[Advice]:
+    # The import takes longer than many steps do.
+    from steps.orchestration.diagnosis.diagnose import diagnose_cluster
+
+    name = values["cluster"]
+    if (cluster := kube.find_cluster(name)) is None or cluster.is_being_deleted:
+        return []
+    advice = diagnose_cluster(kube, name).next(name)
+    own = {"dry-run": "false"} | {key.replace("_", "-"): as_text(value) for key, value in values.items()}
+    others = [each for each in advice if each.runbook != runbook or not each.parameters.items() <= own.items()]
+    if advice and not others:
+        return [manual(f"Read this run's messages, because {runbook} has not removed the cause.", advice[0].reason)]
+    return others

@@ -1,0 +1,119 @@
+"""Turns the plan of a repair into advice. All functions are pure."""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from dataclasses import replace
+
+from steps.cluster.health.outage import OVERDUE_MINUTES
+from steps.cluster.repair.errant import with_uuids
+from steps.cluster.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan, replaced, unfenced
+from steps.cluster.repair.state import Survey
+from steps.core.advice import Advice, Risk, check_cluster, manual, submit
+from steps.core.report.text import join_names, sentence
+from steps.orchestration.diagnosis.causes import then_check
+from steps.orchestration.diagnosis.resources import Resources
+
+
+def is_futile(action: Action, to_rebuild: Container[str | None]) -> bool:
+    return action.kind is Kind.REJOIN and action.pod in to_rebuild
+
+
+def repair_advice(survey: Survey, request: Request, plan: Plan, resources: Resources, namespace: str) -> list[Advice]:
+    """Return the ways to a running group, or nothing if `plan` has nothing to do."""
+    if not plan.refusals:
+        is_stuck = any(status.rejects_members for status in survey.servers.values())
+        return [run_advice(survey, request, plan, namespace)] if plan.actions or is_stuck else []
+    if survey.groups and any(status.cluster_set.is_replica for status in survey.servers.values()):
+        return []
+    first = _wait_or_bring_back(survey, survey.absent, resources, namespace)
+    if resources.unexplained or (survey.absent and not resources.absent):
+        return first
+    decided = replace(request, fenced=request.fenced | set(unfenced(survey, plan.source)))
+    options = []
+    for winner in [request.winner] if plan.source or request.winner else survey.servers:
+        for accepts in (request.accept_unreachable, True):
+            choice = replace(decided, winner=winner, accept_unreachable=accepts)
+            if not (result := make_plan(survey, choice)).refusals:
+                options.append((_is_disputable(survey, choice, result), run_advice(survey, choice, result, namespace)))
+                break
+    reason = sentence(plan.situation)
+    if not options:
+        return [*first, manual(sentence("; ".join(plan.refusals)), reason, Risk.DATA_LOSS)]
+    if not request.winner and all(is_disputable for is_disputable, _ in options):
+        action = "Compare the servers' data, decide which one is right, and then run the repair that starts from it."
+        first.append(manual(action, f"{reason} The members' histories conflict."))
+    return [*first, *(advice for _, advice in sorted(options, key=lambda option: option[0]))]
+
+
+def _is_disputable(survey: Survey, request: Request, plan: Plan) -> bool:
+    """Return whether a choice of the source spreads errant transactions, or discards any that a group committed."""
+    if not request.winner:
+        return False
+    kept = survey.servers[request.winner]
+    discards = any(with_uuids(each.held - kept.held, kept.group_uuids) for each in survey.servers.values())
+    return bool(discards or plan.spreads or survey.diverged or survey.groups)
+
+
+def run_advice(survey: Survey, request: Request, plan: Plan, namespace: str) -> Advice:
+    """Return the advice to carry out a plan that has no refusals."""
+    losses = () if plan.is_running else plan.losses
+    # The text of an action can quote a setting, which must not be sent to chat.
+    actions = [each.text.partition(" (")[0] for each in plan.actions if each.kind is not Kind.WAIT]
+    parts = [plan.situation, f"the repair will {join_names(actions) or 'wait for the group'}"]
+    parts += [f"could be lost: {'; '.join(losses)}"] if losses else []
+    parts += [f"spreads to all members: {'; '.join(plan.spreads)}"] if plan.spreads else []
+    advice = submit(
+        "repair-cluster",
+        " ".join(map(sentence, parts)),
+        Risk.DATA_LOSS if losses or plan.spreads else Risk.NONE,
+        cluster=survey.cluster,
+        from_=request.winner or None,
+        accept="unreachable" if request.accept_unreachable else None,
+        dry_run=False,
+    )
+    if not request.fenced:
+        return advice
+    fenced = sorted(request.fenced)
+    command = replace(advice, parameters={**advice.parameters, "fenced": ",".join(fenced)}).command(namespace)
+    action = f"Power off the node of {join_names(fenced)}, or isolate the server from clients and the other members"
+    return manual(f"{action} until it has restarted. Then run:\n{command}", advice.reason, advice.risk)
+
+
+def outsider_advice(survey: Survey, plan: Plan, resources: Resources, namespace: str) -> list[Advice]:
+    """Return the advice for the first server that a repair cannot bring into the running group."""
+    for each in plan.outsiders:
+        status, reason = survey.servers.get(each.pod), f"{each.pod} is not in the group: {each.reason}."
+        if status is None:
+            first = _wait_or_bring_back(survey, [each.pod], resources, namespace)
+            if each.pod not in resources.absent or resources.unexplained:
+                return first
+            return [*first, rebuild_advice(survey.cluster, replace(each, reason=resources.absent[each.pod]))]
+        if status.channels or status.peers:
+            return [then_check("Remove that cause", reason, survey.cluster, namespace)]
+        is_new = status.uptime < 60 * OVERDUE_MINUTES and each.pod not in replaced(survey, plan.source)
+        if survey.pods[each.pod].terminating or (is_new and not (each.accept and status.registered)):
+            return [then_check("Wait for the operator", reason, survey.cluster, namespace)]
+        return [rebuild_advice(survey.cluster, each)]
+    if joining := [pod for pod, status in survey.servers.items() if status.state == "RECOVERING"]:
+        reason = f"{join_names(joining)} is catching up with the group."
+        return [then_check("Wait until it is ONLINE", reason, survey.cluster, namespace)]
+    return []
+
+
+def rebuild_advice(cluster: str, outsider: Outsider) -> Advice:
+    pod = outsider.pod
+    reason = f"{pod} is not in the group: {outsider.reason}. A rebuild loses any rows that only {pod} has."
+    return submit("rebuild-member", reason, Risk.DATA_LOSS, cluster=cluster, member=pod, accept=outsider.accept or None)
+
+
+def _wait_or_bring_back(survey: Survey, pods: list[str], resources: Resources, namespace: str) -> list[Advice]:
+    """Return what can bring absent servers back with their data. There is nothing for one whose files are damaged."""
+    if resources.unexplained:
+        return [check_cluster(survey.cluster, f"{join_names(sorted(resources.unexplained))} has stopped.")]
+    if starting := [pod for pod in pods if pod not in resources.absent]:
+        reason = f"{join_names(starting)} is restarting or has no pod yet."
+        return [then_check(f"Wait up to {OVERDUE_MINUTES} minutes for it", reason, survey.cluster, namespace)]
+    reasons = [resources.absent[pod] for pod in pods if pod not in resources.damaged]
+    action = "Remove that cause without deleting a volume"
+    return [then_check(action, f"{'; '.join(reasons)}.", survey.cluster, namespace)] if reasons else []
