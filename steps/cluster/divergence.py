@@ -9,11 +9,12 @@ from dataclasses import dataclass
 from functools import reduce
 from typing import TypeVar
 
+from steps.clients.kube.api import Object
 from steps.clients.mysql.binlog.recent_commits import Commit, read_recent_commits
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.cluster import ledger as ledger_table
-from steps.cluster.topology import Member, Topology
+from steps.cluster.topology import Member, Topology, server_addresses
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.report.text import counted_or_no
@@ -21,15 +22,7 @@ from steps.core.report.text import counted_or_no
 T = TypeVar("T")
 Evidence = Mapping[tuple[str, str], tuple[int, int]]
 
-ADVICE = (
-    "first back up each member (run backup with allow-diverged=true and server=POD), so that no data is lost. Then "
-    "compare the data and decide which member is correct. If that member is not the primary, promote it with "
-    "switch-primary, to=POD and accept=divergence. Clients then no longer see rows that only the old primary has. If "
-    "one member is wrong, run rebuild-member with accept=divergence, which permanently deletes any data that only that "
-    "member has. If several members are wrong, a rebuilt member may be cloned from one of them. In that case, stop the "
-    "application and restore a new backup of the correct member into a new cluster, which omits any data that only the "
-    "other members have"
-)
+ADVICE = "run check-cluster, and follow its advice"
 
 
 @dataclass(frozen=True)
@@ -42,6 +35,7 @@ class MemberComparison:
         differences: A description of each difference.
         skipped: For each member that was not compared, a message with the reason.
         evidence_tables: Tables of test rows that a drill kept because the rows differed between members.
+        shifted: Pods that have logged one transaction under two consecutive GTIDs, unlike another member.
     """
 
     compared: Sequence[str] = ()
@@ -49,6 +43,7 @@ class MemberComparison:
     differences: Sequence[str] = ()
     skipped: Sequence[str] = ()
     evidence_tables: Sequence[str] = ()
+    shifted: Sequence[str] = ()
 
     def summary(self) -> str:
         """Return the result as a clause for use in a message."""
@@ -64,6 +59,12 @@ class _State:
     executed: GtidSet
     group: str
     evidence: Evidence
+
+
+def as_member(topology: Topology, servers: list[Object], pod: str) -> Member:
+    """Describe a responding server as an ONLINE member, so that it can be read even if it is outside the group."""
+    address = server_addresses(servers).get(pod, "")
+    return Member(topology.views[pod].own_id, address, SERVER_PORT, "ONLINE", "", "", pod, address)
 
 
 def compare_members(topology: Topology, credentials: Credentials) -> MemberComparison:
@@ -121,7 +122,16 @@ def compare(
         differences=[*_transaction_differences(shared), *_row_differences(evidence)],
         skipped=[f"{pod} ({reason})" for pod, reason in sorted({**unshared, **skipped}.items())],
         evidence_tables=sorted({table for kept in evidence.values() for table, _ in kept}),
+        shifted=_shifted(shared),
     )
+
+
+def _shifted(shared: Mapping[Gtid, Mapping[str, Commit]]) -> list[str]:
+    for gtid, by_pod in sorted(shared.items()):
+        before = set(shared.get(Gtid(gtid.source, gtid.number - 1), {}).values())
+        if len(before) == 1 and len(set(by_pod.values())) > 1 and any(each.has_changes for each in by_pod.values()):
+            return [pod for pod, commit in by_pod.items() if commit in before]
+    return []
 
 
 def _transaction_differences(shared: Mapping[Gtid, Mapping[str, Commit]]) -> list[str]:

@@ -9,7 +9,7 @@ from steps.clients.kube.kubectl import kubectl
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import ClusterSet
 from steps.cluster.credentials import root_credentials
-from steps.cluster.divergence import ADVICE, MemberComparison, compare_members
+from steps.cluster.divergence import MemberComparison, compare_members
 from steps.cluster.locks.cluster_lock import ClusterLock, locked_message, read
 from steps.cluster.policy.declared import read_declarations
 from steps.cluster.policy.production import is_production
@@ -96,7 +96,7 @@ def refusals(facts: DrillFacts, fault: Fault) -> list[str]:
     else:
         reasons += [*facts.pending, *fault.group_preconditions(topology)]
     if facts.comparison.differences:
-        reasons.append(f"{facts.comparison.summary()}. A failover could lose writes. To repair the cluster, {ADVICE}")
+        reasons.append(f"{facts.comparison.summary()}. A failover could lose writes")
     majority = topology.expected // 2 + 1
     if fault.outage:
         if not facts.allow_outage:

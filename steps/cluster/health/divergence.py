@@ -2,23 +2,16 @@
 
 from __future__ import annotations
 
-from steps.cluster.divergence import ADVICE, MemberComparison
-from steps.cluster.health.finding import CRITICAL, OK, Finding, unknown
+from steps.cluster.divergence import MemberComparison
+from steps.cluster.health.finding import OK, Finding, unknown
 
 CHECK = "divergence"
 
 
 def judge_divergence(comparison: MemberComparison) -> list[Finding]:
-    """Report diverged members, members that could not be compared, and leftover test tables that can be dropped."""
+    """Report agreement, skipped members and leftover test tables. `diverged_findings` reports the differences."""
     findings = []
-    if comparison.differences:
-        impact = (
-            "the members' data may differ although all are ONLINE. A failover can lose writes, an update can stop a "
-            "member's applier, and a backup of one member may not match another's binary log. Drills and backups "
-            "refuse to run"
-        )
-        findings.append(Finding(CHECK, CRITICAL, comparison.summary(), impact, ADVICE))
-    elif comparison.compared:
+    if comparison.compared and not comparison.differences:
         agreed = MemberComparison(comparison.compared, comparison.transactions)
         findings.append(Finding(CHECK, OK, agreed.summary()))
     if comparison.skipped:

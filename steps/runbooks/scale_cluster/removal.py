@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import held_gtids
-from steps.cluster.divergence import ADVICE, compare_members
+from steps.cluster.divergence import compare_members
 from steps.cluster.health.read_facts import beyond_primary
 from steps.cluster.topology import Topology, executed_gtids, server_addresses
 from steps.cluster.waiting import ClusterSnapshot
@@ -74,7 +74,7 @@ def check(
     compared = tuple(member for pod, member in members.items() if pod not in sound)
     comparison = compare_members(Topology(topology.cluster, len(compared), compared), credentials)
     if comparison.differences:
-        result.refusals.append(f"{comparison.summary()}. To repair the cluster, {ADVICE}")
+        result.refusals.append(comparison.summary())
     return result
 
 
