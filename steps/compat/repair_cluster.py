@@ -10,9 +10,9 @@ from steps.cluster.client import Kube
 from steps.cluster.locks.hold import HeldLock, hold_lock
 from steps.cluster.repair.plan import Outsider
 from steps.core import advice
-from steps.orchestration.diagnosis.group import rebuild_advice
 from steps.core.declare import option
 from steps.core.errors import Refused
+from steps.orchestration.diagnosis.group import rebuild_advice
 from steps.runbooks.repair_cluster import locks
 from steps.runbooks.repair_cluster.step import RepairOptions
 

@@ -126,7 +126,11 @@ class Platform:
         """Run the command that is printed for an entry of `next`, and return the finished run."""
         [advised] = advice.loads(json.dumps([entry]))
         assert advised.runbook, f"a person must act: {entry}"
-        _, *words, _ = shlex.split(advised.command(NAMESPACE))
+        return self.run_command(advised.command(NAMESPACE))
+
+    def run_command(self, command: str) -> Finished:
+        """Run a printed `tiphys submit` command, and return the finished run."""
+        words = [word for word in shlex.split(command)[1:] if word != "--wait"]
         result = self.tiphys(*words, "-o", "json")
         assert result.returncode == 0, result.stderr
         return self.ended(json.loads(result.stdout)["metadata"]["name"], 600)

@@ -149,6 +149,8 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_RUNBOOK
+            value: check-all-clusters-once
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -279,9 +281,10 @@ spec:
               default: ''
               path: /tmp/outputs/checked-at
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "manual": "Read the logs of the run, remove the cause, and start the run again."}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -497,6 +500,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: check-all-clusters-once
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -518,9 +523,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "manual": "Read the logs of the run, remove the cause, and start the run again."}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

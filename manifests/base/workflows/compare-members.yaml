@@ -118,6 +118,8 @@ spec:
                 optional: true
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster}
+          - name: TIPHYS_RUNBOOK
+            value: compare-members
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -170,9 +172,10 @@ spec:
               default: ''
               path: /tmp/outputs/plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -231,6 +234,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: compare-members
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -252,9 +257,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

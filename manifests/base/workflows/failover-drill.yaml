@@ -342,6 +342,8 @@ spec:
                 optional: true
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
+          - name: TIPHYS_RUNBOOK
+            value: failover-drill
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -403,9 +405,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_requested_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -570,6 +573,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
+          - name: TIPHYS_RUNBOOK
+            value: failover-drill
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -641,9 +646,10 @@ spec:
               default: "false"
               path: /tmp/outputs/asks-approval
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -683,6 +689,8 @@ spec:
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+          - name: TIPHYS_RUNBOOK
+            value: failover-drill
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -793,9 +801,10 @@ spec:
               default: ''
               path: /tmp/outputs/report
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -990,11 +999,6 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/verdict
-          - name: next
-            globalName: next
-            valueFrom:
-              default: '[]'
-              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1094,6 +1098,8 @@ spec:
                 optional: true
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+          - name: TIPHYS_RUNBOOK
+            value: failover-drill
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -1128,9 +1134,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_approved_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -1469,6 +1476,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: failover-drill
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -1490,9 +1499,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

@@ -194,6 +194,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_RUNBOOK
+            value: game-day
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -247,9 +249,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_requested_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -400,6 +403,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_RUNBOOK
+            value: game-day
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -452,9 +457,10 @@ spec:
               default: "false"
               path: /tmp/outputs/asks-approval
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -595,6 +601,8 @@ spec:
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+          - name: TIPHYS_RUNBOOK
+            value: game-day
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -681,9 +689,10 @@ spec:
               default: ''
               path: /tmp/outputs/report
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -747,11 +756,6 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/left
-          - name: next
-            globalName: next
-            valueFrom:
-              default: '[]'
-              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -957,11 +961,6 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/verdict
-          - name: next
-            globalName: next
-            valueFrom:
-              default: '[]'
-              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1000,6 +999,8 @@ spec:
                 optional: true
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+          - name: TIPHYS_RUNBOOK
+            value: game-day
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -1034,9 +1035,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_approved_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -1282,6 +1284,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: game-day
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -1303,9 +1307,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

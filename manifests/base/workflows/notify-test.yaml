@@ -52,6 +52,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_RUNBOOK
+            value: notify-test
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -79,9 +81,10 @@ spec:
               default: ''
               path: /tmp/outputs/results
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "manual": "Read the logs of the run, remove the cause, and start the run again."}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

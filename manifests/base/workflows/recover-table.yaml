@@ -242,6 +242,8 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_RUNBOOK
+            value: recover-table
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -305,9 +307,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_requested_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -474,6 +477,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_RUNBOOK
+            value: recover-table
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -533,9 +538,10 @@ spec:
               default: "false"
               path: /tmp/outputs/asks-approval
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -709,13 +715,6 @@ spec:
       inputs:
         parameters:
           - name: cluster
-      outputs:
-        parameters:
-          - name: next
-            globalName: next
-            valueFrom:
-              default: '[]'
-              path: /tmp/outputs/next
       retryStrategy:
         backoff:
           duration: "2s"
@@ -754,6 +753,8 @@ spec:
                 optional: true
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+          - name: TIPHYS_RUNBOOK
+            value: recover-table
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -788,9 +789,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_approved_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -1034,6 +1036,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: recover-table
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -1055,9 +1059,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

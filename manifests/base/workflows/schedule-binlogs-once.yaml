@@ -215,6 +215,8 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_RUNBOOK
+            value: schedule-binlogs-once
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -278,9 +280,10 @@ spec:
               default: ''
               path: /tmp/outputs/clusters
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "manual": "Read the logs of the run, remove the cause, and start the run again."}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -332,6 +335,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: schedule-binlogs-once
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -353,9 +358,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "manual": "Read the logs of the run, remove the cause, and start the run again."}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

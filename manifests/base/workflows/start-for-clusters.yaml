@@ -180,6 +180,8 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_RUNBOOK
+            value: start-for-clusters
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -220,9 +222,10 @@ spec:
               default: ''
               path: /tmp/outputs/runs
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "manual": "Read the logs of the run, remove the cause, and start the run again."}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -276,6 +279,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: start-for-clusters
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -297,9 +302,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "manual": "Read the logs of the run, remove the cause, and start the run again."}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

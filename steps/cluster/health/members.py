@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from steps.cluster.health.facts import Facts
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, unknown
 from steps.cluster.health.outage import repair_command, show_repair
-from steps.cluster.login import sql_command
-from steps.core.advice import Risk, manual, submit
 from steps.cluster.health.servers import Server
 from steps.cluster.locks import multi_primary
+from steps.cluster.login import sql_command
 from steps.cluster.topology import Topology
+from steps.core.advice import Risk, manual, submit
 from steps.core.report.text import counted, counted_or_no
 
 SINGLE = "group_replication_single_primary_mode"

@@ -9,7 +9,6 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
-from steps.core.advice import Risk, submit
 from steps.clients.kube.api import Object
 from steps.clients.kube.cordon import Cordon
 from steps.clients.kube.pods import last_change, name_of
@@ -18,6 +17,7 @@ from steps.cluster.health.finding import OK, WARNING, Finding, unknown
 from steps.cluster.locks import multi_primary as multi_primary_note
 from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
 from steps.cluster.topology import Topology
+from steps.core.advice import Risk, submit
 
 ROLE_LABEL = "mysql.oracle.com/cluster-role"
 LABELS_SECONDS = 1200.0
@@ -172,7 +172,11 @@ def judge_notes(placement: Placement, multi_primary: bool = False) -> list[Findi
                 f"stale {summary}",
                 "no drill or runbook can start while the lock exists, and the changes of its run may not have been "
                 "undone",
-                advice=[submit("reap-once", f"The run {owner} has left a lock. This finishes its rollback now.", Risk.DOWNTIME)],
+                advice=[
+                    submit(
+                        "reap-once", f"The run {owner} has left a lock. This finishes its rollback now.", Risk.DOWNTIME
+                    )
+                ],
             )
         )
     return findings or [Finding("notes", OK, "no drill or runbook holds a lock")]

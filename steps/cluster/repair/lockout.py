@@ -18,7 +18,9 @@ REFUSALS = (LOCK_TIMEOUT, _INIT_CONNECT_FAILED, 1040, 1290, 1792, 3032)
 """The errors of `try_write` that an application would get too."""
 
 _PERSISTED = "SELECT variable_name FROM performance_schema.persisted_variables WHERE variable_value IN ('ON', '1')"
-_GROUP_ACTION = "SELECT 1 FROM performance_schema.events_stages_current WHERE event_name LIKE 'stage/group_rpl/%rimary%'"
+_GROUP_ACTION = (
+    "SELECT 1 FROM performance_schema.events_stages_current WHERE event_name LIKE 'stage/group_rpl/%rimary%'"
+)
 
 
 def try_write(address: str, router: Credentials) -> int:

@@ -19,9 +19,9 @@ from steps.cluster.divergence import compare_members
 from steps.cluster.health.read_outage import REJECTING_SQL, STUCK_SECONDS
 from steps.cluster.locks import multi_primary
 from steps.cluster.login import router_login
-from steps.cluster.repair.lockout import LOCK_TIMEOUT, read_lockouts, try_write
 from steps.cluster.operator.registered import INSTANCES_SQL
 from steps.cluster.repair.errant import with_uuids
+from steps.cluster.repair.lockout import LOCK_TIMEOUT, read_lockouts, try_write
 from steps.cluster.repair.pods import judge_pod, node_problem
 from steps.cluster.repair.state import FORCING, Pod, Status, Survey
 from steps.cluster.spec.innodbcluster import pod_name
@@ -132,7 +132,9 @@ class Surveyor:
         timeouts = {"timeout": CONNECT_SECONDS, "read_timeout": ANSWER_SECONDS}
         try:
             with session(pods[name].address, SERVER_PORT, self.credentials, what=name, **timeouts) as connection:
-                return read_status(connection, pods, lambda: try_write(pods[name].address, self._router) if self._router else 0)
+                return read_status(
+                    connection, pods, lambda: try_write(pods[name].address, self._router) if self._router else 0
+                )
         except Temporary:
             return ""
         except Refused:

@@ -9,9 +9,6 @@ from steps.backups.status.backups import backup_status
 from steps.backups.status.binlog_checks import read_archiving
 from steps.backups.status.max_age import read_backup_limit
 from steps.cluster.client import Kube
-from steps.cluster.login import find_login
-from steps.core.advice import Advice, ranked
-from steps.orchestration.diagnosis.diagnose import diagnose
 from steps.cluster.divergence import compare_members
 from steps.cluster.health.accounts import check_accounts
 from steps.cluster.health.declared import judge_declaration, suggest_protection
@@ -19,9 +16,12 @@ from steps.cluster.health.finding import Finding, health
 from steps.cluster.health.read_facts import REGISTRATION_SECONDS, read_facts_of_snapshot
 from steps.cluster.health.read_kube import read_config, read_placement, read_volumes
 from steps.cluster.health.read_servers import read_servers
+from steps.cluster.login import find_login
 from steps.cluster.policy.declared import read_declarations
 from steps.cluster.topology import server_addresses
 from steps.cluster.waiting import read_settled_cluster
+from steps.core.advice import Advice, ranked
+from steps.orchestration.diagnosis.diagnose import diagnose
 from steps.orchestration.inspection.judge import Inspection, judge_all
 from steps.orchestration.inspection.space import with_remedies
 

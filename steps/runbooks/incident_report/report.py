@@ -41,7 +41,13 @@ SHARING = (
 
 
 def document(
-    evidence: Evidence, cause: Cause, findings: Sequence[Finding], reason: str, run: str, redactor: Redactor, advised: Sequence[Advice] = ()
+    evidence: Evidence,
+    cause: Cause,
+    findings: Sequence[Finding],
+    reason: str,
+    run: str,
+    redactor: Redactor,
+    advised: Sequence[Advice] = (),
 ) -> dict[str, Any]:
     """Return the contents of report.json, without secrets."""
     now = evidence.at

@@ -12,15 +12,15 @@ import click
 
 from steps.cluster import client
 from steps.cluster.health.finding import OK, unknown
-from steps.core import advice
-from steps.orchestration.diagnosis.diagnose import Diagnosis
 from steps.cluster.waiting import FAILOVER_SECONDS
+from steps.core import advice
 from steps.core.declare import TargetOptions, artifact, option_field, parameter, step
 from steps.core.documents import lookup
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.parameters import NAMESPACE_NAME, Text
 from steps.core.parameters.spelling import duration_seconds
+from steps.orchestration.diagnosis.diagnose import Diagnosis
 from steps.runbooks.incident_report import present, report
 from steps.runbooks.incident_report.cause import Cause, diagnose
 from steps.runbooks.incident_report.collect import OPERATOR, Collector

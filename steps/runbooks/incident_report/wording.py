@@ -155,7 +155,9 @@ def summary(cause: Cause, evidence: Evidence) -> str:
 
 def advice(cause: Cause, evidence: Evidence, advised: Sequence[Advice] = ()) -> str:
     """Return the first step that the diagnosis has `advised`, followed by the advice about the past failure."""
-    now = [f"{each.explanation} {each.manual or f'Run `{each.command(evidence.namespace)}`.'}\n" for each in advised[:1]]
+    now = [
+        f"{each.explanation} {each.manual or f'Run `{each.command(evidence.namespace)}`.'}\n" for each in advised[:1]
+    ]
     parts = [_TEXTS[cause.kind][1].format(detail=cause.detail, namespace=evidence.namespace)]
     if cause.kind is Kind.CRASHED and cause.detail == "signal 6":
         parts.append("Signal 6 without an assertion failure may have been sent by another process.")

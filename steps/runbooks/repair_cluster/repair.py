@@ -7,19 +7,19 @@ from dataclasses import replace
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.repair.lockout import REFUSALS
-from steps.core import advice
-from steps.orchestration.diagnosis.group import rebuild_advice
 from steps.cluster.locks.hold import HeldLock
 from steps.cluster.repair import actions
+from steps.cluster.repair.lockout import REFUSALS
 from steps.cluster.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan
 from steps.cluster.repair.state import Survey
 from steps.cluster.repair.survey import Surveyor
 from steps.cluster.write_check import prove_write
+from steps.core import advice
 from steps.core.errors import Refused, StepError, Temporary, TimedOut, VerdictFail
 from steps.core.log import log
 from steps.core.polling import now, poll
 from steps.core.report.text import wrapped
+from steps.orchestration.diagnosis.group import rebuild_advice
 from steps.runbooks.repair_cluster.wording import describe_outsiders, describe_result
 
 LOOK_SECONDS = 0.5

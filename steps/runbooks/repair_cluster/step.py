@@ -7,25 +7,25 @@ from dataclasses import dataclass, replace
 import click
 
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.health.finding import Finding, advice_of
+from steps.cluster.login import find_login
 from steps.cluster.options import RunOptions, accepted_findings, finding_names
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.repair.plan import Request, make_plan
 from steps.cluster.repair.survey import Surveyor
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import pod_name
-from steps.cluster.health.finding import Finding, advice_of
-from steps.cluster.login import find_login
 from steps.core.advice import offer_only
-from steps.orchestration.diagnosis import causes
-from steps.orchestration.diagnosis.group import repair_advice
-from steps.orchestration.diagnosis.resources import Resources, read_resources
-from steps.orchestration.diagnosis.follow_up import remaining_advice
 from steps.core.declare import StepOption, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.polling import poll
 from steps.core.report.text import DRY_RUN
+from steps.orchestration.diagnosis import causes
+from steps.orchestration.diagnosis.follow_up import remaining_advice
+from steps.orchestration.diagnosis.group import repair_advice
+from steps.orchestration.diagnosis.resources import Resources, read_resources
 from steps.orchestration.frame.change import Change, Decision, Plan
 from steps.runbooks.repair_cluster import locks
 from steps.runbooks.repair_cluster.archive import read_archived

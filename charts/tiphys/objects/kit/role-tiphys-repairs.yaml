@@ -30,6 +30,25 @@ rules:
       - list
       - patch
   - apiGroups:
+      - ''
+    resources:
+      - pods/exec
+    verbs:
+      - get
+      - create
+  - apiGroups:
+      - ''
+    resources:
+      - pods/log
+    verbs:
+      - get
+  - apiGroups:
+      - ''
+    resources:
+      - persistentvolumeclaims
+    verbs:
+      - list
+  - apiGroups:
       - argoproj.io
     resources:
       - workflows

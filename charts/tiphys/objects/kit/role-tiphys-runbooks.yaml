@@ -62,6 +62,12 @@ rules:
   - apiGroups:
       - ''
     resources:
+      - pods/log
+    verbs:
+      - get
+  - apiGroups:
+      - ''
+    resources:
       - services
     verbs:
       - get

@@ -214,6 +214,8 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_RUNBOOK
+            value: archive-binlogs
         image: '@IMAGE@'
         resources:
           limits:
@@ -251,9 +253,10 @@ spec:
               default: ''
               path: /tmp/outputs/summary
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -307,6 +310,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: archive-binlogs
         image: '@IMAGE@'
         resources:
           limits:
@@ -328,9 +333,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

@@ -287,6 +287,8 @@ spec:
                 optional: true
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster}
+          - name: TIPHYS_RUNBOOK
+            value: backup
         image: '@IMAGE@'
         resources:
           limits:
@@ -350,9 +352,10 @@ spec:
               default: ''
               path: /tmp/outputs/omitted
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -478,6 +481,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: backup
         image: '@IMAGE@'
         resources:
           limits:
@@ -499,9 +504,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

@@ -119,6 +119,8 @@ spec:
                 optional: true
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster}
+          - name: TIPHYS_RUNBOOK
+            value: compare-members
         image: '@IMAGE@'
         resources:
           limits:
@@ -171,9 +173,10 @@ spec:
               default: ''
               path: /tmp/outputs/plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -232,6 +235,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: compare-members
         image: '@IMAGE@'
         resources:
           limits:
@@ -253,9 +258,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

@@ -183,6 +183,8 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_RUNBOOK
+            value: reap-once
         image: '@IMAGE@'
         resources:
           limits:
@@ -214,9 +216,10 @@ spec:
               default: ''
               path: /tmp/outputs/undelivered
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "manual": "Read the logs of the run, remove the cause, and start the run again."}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -270,6 +273,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: reap-once
         image: '@IMAGE@'
         resources:
           limits:
@@ -291,9 +296,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "manual": "Read the logs of the run, remove the cause, and start the run again."}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

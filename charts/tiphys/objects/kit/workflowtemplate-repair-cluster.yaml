@@ -213,6 +213,8 @@ spec:
                 optional: true
           - name: TIPHYS_MUTEXES
             value: change-{cluster}
+          - name: TIPHYS_RUNBOOK
+            value: repair-cluster
         image: '@IMAGE@'
         resources:
           limits:
@@ -272,9 +274,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_requested_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -425,6 +428,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
           - name: TIPHYS_MUTEXES
             value: change-{cluster}
+          - name: TIPHYS_RUNBOOK
+            value: repair-cluster
         image: '@IMAGE@'
         resources:
           limits:
@@ -462,7 +467,7 @@ spec:
               default: ''
               path: /tmp/outputs/new-primary
           - name: summary
-            description: The actions taken, and the commands for members that are still out.
+            description: The actions taken, and the members that are still out.
             globalName: summary
             valueFrom:
               default: ''
@@ -477,9 +482,10 @@ spec:
               default: "false"
               path: /tmp/outputs/asks-approval
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -519,6 +525,8 @@ spec:
                 optional: true
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+          - name: TIPHYS_RUNBOOK
+            value: repair-cluster
         image: '@IMAGE@'
         resources:
           limits:
@@ -553,9 +561,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_approved_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -840,6 +849,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: repair-cluster
         image: '@IMAGE@'
         resources:
           limits:
@@ -861,9 +872,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

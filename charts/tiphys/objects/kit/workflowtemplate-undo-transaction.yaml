@@ -257,6 +257,8 @@ spec:
             value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_MUTEXES
             value: change-{cluster}
+          - name: TIPHYS_RUNBOOK
+            value: undo-transaction
         image: '@IMAGE@'
         resources:
           limits:
@@ -374,9 +376,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_requested_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -550,6 +553,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
           - name: TIPHYS_MUTEXES
             value: change-{cluster}
+          - name: TIPHYS_RUNBOOK
+            value: undo-transaction
         image: '@IMAGE@'
         resources:
           limits:
@@ -657,9 +662,10 @@ spec:
               default: "false"
               path: /tmp/outputs/asks-approval
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -699,6 +705,8 @@ spec:
                 optional: true
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+          - name: TIPHYS_RUNBOOK
+            value: undo-transaction
         image: '@IMAGE@'
         resources:
           limits:
@@ -733,9 +741,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_approved_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -1057,6 +1066,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: undo-transaction
         image: '@IMAGE@'
         resources:
           limits:
@@ -1078,9 +1089,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

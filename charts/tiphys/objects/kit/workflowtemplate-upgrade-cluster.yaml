@@ -315,6 +315,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
+          - name: TIPHYS_RUNBOOK
+            value: upgrade-cluster
         image: '@IMAGE@'
         resources:
           limits:
@@ -385,9 +387,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_requested_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -559,6 +562,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
+          - name: TIPHYS_RUNBOOK
+            value: upgrade-cluster
         image: '@IMAGE@'
         resources:
           limits:
@@ -633,9 +638,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_requested_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -788,6 +794,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
+          - name: TIPHYS_RUNBOOK
+            value: upgrade-cluster
         image: '@IMAGE@'
         resources:
           limits:
@@ -889,9 +897,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_requested_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -1025,6 +1034,8 @@ spec:
                 optional: true
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+          - name: TIPHYS_RUNBOOK
+            value: upgrade-cluster
         image: '@IMAGE@'
         resources:
           limits:
@@ -1059,9 +1070,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_approved_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -1314,6 +1326,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: upgrade-cluster
         image: '@IMAGE@'
         resources:
           limits:
@@ -1335,9 +1349,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

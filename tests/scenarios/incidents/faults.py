@@ -1,0 +1,190 @@
+"""The faults from which incidents are made. Each takes a `Site`."""
+
+import os
+import secrets
+import signal
+from concurrent.futures import ThreadPoolExecutor
+
+from steps.clients.mysql.connection import query
+from steps.cluster.credentials import root_credentials
+from tests.help.local.damage import crash, server_files
+from tests.help.waiting import eventually
+from tests.scenarios import resource_faults as resources
+from tests.scenarios.cluster_health import wait_until_healthy
+from tests.scenarios.platform_run import wait_for
+
+STOP = "STOP GROUP_REPLICATION"
+COUNT = "UPDATE app.orders SET n = n + 1 WHERE id = 0"
+
+
+def locked_out(setting):
+    def fault(site):
+        site.sql(site.primary, f"SET {setting}")
+        assert not site.try_write()
+
+    return fault
+
+
+def offline_after_restart(site):
+    site.sql(site.second, "SET PERSIST_ONLY offline_mode = ON")
+    yield
+    persisted = "SELECT 1 FROM performance_schema.persisted_variables WHERE variable_name = 'offline_mode'"
+    assert not site.sql(site.second, persisted)
+
+
+def read_lock(site):
+    site.hold(site.primary, "FLUSH TABLES WITH READ LOCK")
+    site.by_hand["End the sessions"] = site.write
+
+
+def backlog(site):
+    for pod in (site.second, site.third):
+        site.hold(pod, "FLUSH TABLES app.orders WITH READ LOCK")
+    site.write()
+    site.sql(site.primary, STOP)
+    wait_for(lambda: getattr(site.topology().primary, "pod", "") in site.pods[1:], "the election")
+
+    def recover():
+        site.write()
+        site.stack.close()
+        wait_until_healthy(site.platform, site.name)
+
+    site.by_hand["End the sessions"] = recover
+
+
+def changed_secret(site):
+    name = site.kube.cluster(site.name).root_secret
+    site.kube.patch("secrets", name, {"stringData": {"rootPassword": f"Aa1-{secrets.token_hex(8)}"}})
+
+
+def password_changed_after_leak(site):
+    leaked = root_credentials(site.kube, site.kube.cluster(site.name))
+    site.sql(site.primary, "ALTER USER root IDENTIFIED BY 'Emergency-1'", "ALTER USER root DISCARD OLD PASSWORD")
+    site.synchronize()
+    yield
+    assert not site.accepts(leaked)
+
+
+def member_left(site):
+    site.pause_operator()
+    site.sql(site.third, STOP)
+
+
+def outage(site):
+    site.pause_operator()
+    for pod in reversed(site.pods):
+        site.sql(pod, STOP)
+
+
+def errant_write(site):
+    site.write_locally(site.third, f"INSERT INTO app.orders (id) VALUES (-{next(site.ids)})")
+    yield
+    assert not site.sql(site.primary, "SELECT id FROM app.orders WHERE id < 0")
+
+
+def shifted_member(site):
+    """Let a member apply a transaction twice, by imitating a rejoin by MySQL Shell at the worst time."""
+
+    def write_during_join():
+        with site.session(site.primary) as connection:
+            members = "SELECT COUNT(*) FROM performance_schema.replication_group_members"
+            eventually(lambda: query(connection, members) == [(3,)], "the join", 60, interval=0.01)
+            for _ in range(3):
+                query(connection, COUNT)
+
+    def is_shifted():
+        site.sql(site.third, STOP)
+        site.sql(site.primary, *[COUNT] * 30, "SET gtid_next = 'AUTOMATIC:mysqlsh'", "DROP USER IF EXISTS absent")
+        with ThreadPoolExecutor(1) as pool:
+            writer = pool.submit(write_during_join)
+            site.sql(site.third, "START GROUP_REPLICATION")
+        writer.result()
+        wait_for(lambda: site.topology().is_whole, "the member to be ONLINE")
+        site.synchronize()
+        return len({site.sql(pod, "SELECT @@gtid_executed")[0] for pod in site.pods}) > 1
+
+    site.pause_operator()
+    assert any(is_shifted() for _ in range(6))
+    site.paused.close()
+
+
+def unlogged_change(site):
+    site.write_locally(site.third, "SET sql_log_bin = 0", "DELETE FROM app.orders WHERE id = 0")
+
+
+def unlogged_table(site):
+    site.sql(site.primary, "SET sql_log_bin = 0", "CREATE TABLE app.prices (id INT PRIMARY KEY)")
+    site.sql(site.primary, "SET sql_log_bin = 0", "INSERT INTO app.prices VALUES (1)")
+    yield
+    assert [site.sql(pod, "TABLE app.prices") for pod in site.pods] == [[(1,)]] * 3
+
+
+def damaged_member(site):
+    crash(site.kube, site.name, [site.third], damaged=[site.third])
+    wait_for(lambda: len(site.topology().members) == 2, "the member to be expelled")
+
+
+def outage_with_damaged_member(site):
+    crash(site.kube, site.name, site.pods, damaged=[site.third])
+    site.wait_until_responding(site.primary, site.second)
+
+
+def lost_quorum(site):
+    """Lose two members for good, while the survivor's sessions wait for the group."""
+    site.sql(site.primary, "SET GLOBAL group_replication_consistency = 'BEFORE'")
+    site.stack.callback(site.sql, site.primary, "SET GLOBAL group_replication_consistency = DEFAULT")
+    crash(site.kube, site.name, site.pods[1:], damaged=site.pods[1:])
+    wait_for(lambda: not site.topology().views[site.primary].has_quorum, "the quorum to be lost")
+
+
+def crashed_primary(site):
+    os.kill(server_files(site.kube, site.name)[site.primary].pid(), signal.SIGKILL)
+
+
+def broken_channel(site):
+    source = "SOURCE_HOST = '127.0.0.1', SOURCE_PORT = 1, SOURCE_USER = 'nobody'"
+    site.sql(
+        site.primary, f"CHANGE REPLICATION SOURCE TO {source} FOR CHANNEL 'old'", "START REPLICA FOR CHANNEL 'old'"
+    )
+    removal = ("STOP REPLICA FOR CHANNEL 'old'", "RESET REPLICA ALL FOR CHANNEL 'old'")
+    site.by_hand["RESET REPLICA ALL"] = lambda: site.sql(site.primary, *removal)
+
+
+def binlogs(site):
+    resources.write_binlogs(site.platform, site.name)
+
+
+def deleted_binlog(site):
+    resources.delete_binlog(site.platform, site.primary)
+
+
+def comparison(site):
+    site.stack.enter_context(resources.running_comparison(site.platform, site.name))
+
+
+def unfinished_rollback(site):
+    resources.unfinished_rollback(site.platform, site.name, site.primary)
+    yield
+    site.platform.run_schedule("reap")
+
+
+def _remove_fillers(site):
+    for path in resources.datadir(site.platform, site.primary).glob("filler*"):
+        path.unlink()
+
+
+def full_volume(site):
+    resources.write_binlogs(site.platform, site.name, 0)
+    site.stack.callback(_remove_fillers, site)
+    resources.fill_volume(site.platform, site.primary)
+    resources.hang_commit(site.platform, site.primary)
+    refused = site.platform.run("repair-cluster", cluster=site.name, dry_run="false")
+    assert refused.phase == "Failed" and refused.next[0]["runbook"] in ("purge-binlogs", "resize-storage")
+
+
+def crash_on_full_volume(site):
+    resources.crash_on_full_volume(site.platform, site.primary)
+
+
+def out_of_memory(site):
+    resources.oom_crash_loop(site.platform, site.pods[-1])
