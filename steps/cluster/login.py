@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
@@ -60,12 +59,6 @@ def router_login(kube: Kube, cluster: str, root: Credentials) -> Credentials | N
         return replace(root, user=secret[ROUTER_KEYS[0]], password=secret[ROUTER_KEYS[1]])
     except (StepError, KeyError):
         return None
-
-
-def sql_command(namespace: str, pod: str, sql: str) -> str:
-    """Return the command with which a person runs SQL on a server, without a password."""
-    scope = f" -n {namespace}" if namespace else ""
-    return f"kubectl exec {pod}{scope} -c mysql -- mysql -u localroot -e {shlex.quote(sql)}"
 
 
 def _login_error(address: str, credentials: Credentials) -> int:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from steps.core.advice import Advice, Risk, manual
-from steps.core.report.text import join_names, sentence
+from steps.core.report.text import capitalized, join_names, sentence
 
 OK, UNKNOWN, WARNING, CRITICAL = "ok", "unknown", "warning", "critical"
 SEVERITIES = (OK, UNKNOWN, WARNING, CRITICAL)
@@ -54,7 +54,7 @@ def advice_of(cluster: str, findings: Sequence[Finding]) -> list[Advice]:
     return [
         advice
         for each in findings
-        for advice in each.advice or [manual(each.run, f"{cluster}: {each.seen}. {sentence(each.means)}")]
+        for advice in each.advice or [manual(capitalized(each.run), f"{cluster}: {each.seen}. {sentence(each.means)}")]
     ]
 
 

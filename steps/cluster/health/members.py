@@ -10,7 +10,7 @@ from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, unknown
 from steps.cluster.health.outage import repair_command, show_repair
 from steps.cluster.health.servers import Server
 from steps.cluster.locks import multi_primary
-from steps.cluster.login import sql_command
+from steps.cluster.operator.accounts import sql_command
 from steps.cluster.topology import Topology
 from steps.core.advice import Risk, manual, submit
 from steps.core.report.text import counted, counted_or_no
@@ -161,8 +161,7 @@ def judge_operator(facts: Facts) -> list[Finding]:
             WARNING,
             f"{status}; the members report: {topology.summary()}",
             "the operator's status is out of date, or the operator is not running",
-            "rely on the state that the members report; if the difference lasts several minutes, check the "
-            "operator's pod",
+            "wait a few minutes; if the difference lasts, check the operator's pod",
         )
     ]
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hmac
 import re
+import shlex
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
@@ -193,3 +194,9 @@ def _rejects(address: str, credentials: Credentials) -> bool:
             return False
     except StepError as error:
         return getattr(error.__cause__, "errno", 0) == 1045
+
+
+def sql_command(namespace: str, pod: str, sql: str) -> str:
+    """Return the command with which a person runs SQL on a server, without a password."""
+    scope = f" -n {namespace}" if namespace else ""
+    return f"kubectl exec {pod}{scope} -c mysql -- mysql -u localroot -e {shlex.quote(sql)}"

@@ -54,10 +54,14 @@ def format_bytes(size: int) -> str:
     return f"{size} bytes" if unit == "bytes" else f"{value:.1f} {unit}"
 
 
-def sentence(clause: str) -> str:
-    """Turn a clause into a sentence. A first word that may be a name, such as `demo-0`, keeps its case."""
+def capitalized(clause: str) -> str:
+    """Capitalize the first word, unless it may be a name, such as `demo-0`."""
     is_word = clause.partition(" ")[0].isalpha() and not clause.startswith(("kubectl", "tiphys", "mysqld"))
-    return f"{clause[:1].upper() if is_word else clause[:1]}{clause[1:].rstrip('.')}."
+    return f"{clause[:1].upper()}{clause[1:]}" if is_word else clause
+
+
+def sentence(clause: str) -> str:
+    return f"{capitalized(clause).rstrip('.')}."
 
 
 def wrapped(text: str, prefix: str = "", *, indent: int = 2, width: int = WIDTH) -> list[str]:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
-from steps.cluster.login import WRONG_PASSWORD, Login, sql_command
+from steps.cluster.login import WRONG_PASSWORD, Login
+from steps.cluster.operator.accounts import sql_command
 from steps.cluster.repair.lockout import LOCK_TIMEOUT
 from steps.cluster.repair.state import Survey
 from steps.cluster.resource import Cluster
@@ -23,7 +24,7 @@ def rejected_secret(cluster: Cluster, login: Login) -> list[Finding]:
         return []
     seen = f"MySQL rejects the account in Secret {cluster.root_secret} (error {login.root_error})"
     if login.root_error != WRONG_PASSWORD:
-        action = "Unlock the account or renew its password with ALTER USER on the primary, as the user localroot"
+        action = "Unlock the account or renew its password with ALTER USER on the primary"
     else:
         action = f"Put the password that MySQL has into Secret {cluster.root_secret}"
     advice = [then_check(action, f"{seen}.", cluster.name, cluster.namespace)]

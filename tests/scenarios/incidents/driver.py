@@ -4,7 +4,6 @@ import json
 import shlex
 
 from steps.clients.mysql.connection import query
-from tests.scenarios.cluster_health import wait_until_healthy
 
 MAX_RUNS = 5
 
@@ -49,7 +48,7 @@ def act_by_hand(site, entry):
             with site.session(words[2]) as connection:
                 for statement in words[-1].split("; "):
                     query(connection, statement)
-    for action in supplied or [lambda: wait_until_healthy(site.platform, site.name)]:
+    for action in supplied or [site.wait_for_operator]:
         action()
     if commands and commands[-1].startswith("tiphys submit "):
         return site.platform.run_command(commands[-1])

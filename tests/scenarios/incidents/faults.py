@@ -10,7 +10,6 @@ from steps.cluster.credentials import root_credentials
 from tests.help.local.damage import crash, server_files
 from tests.help.waiting import eventually
 from tests.scenarios import resource_faults as resources
-from tests.scenarios.cluster_health import wait_until_healthy
 from tests.scenarios.platform_run import wait_for
 
 STOP = "STOP GROUP_REPLICATION"
@@ -47,7 +46,7 @@ def backlog(site):
     def recover():
         site.write()
         site.stack.close()
-        wait_until_healthy(site.platform, site.name)
+        site.wait_for_operator()
 
     site.by_hand["End the sessions"] = recover
 

@@ -111,6 +111,12 @@ class Site:
     def wait_until_responding(self, *pods):
         wait_for(lambda: set(pods) <= set(self.topology().views), f"{pods} to respond", 400)
 
+    def wait_for_operator(self):
+        wait_until_healthy(self.platform, self.name)
+        wait_for(
+            lambda: self.kube.cluster(self.name)["status"]["cluster"]["status"] == "ONLINE", "the operator's status"
+        )
+
     def pause_operator(self):
         """Keep the operator from acting until a repair has run, as if it had missed the event."""
         pid = json.loads((self.platform.home / "run/supervisor.json").read_text())["parts"]["operator"]["pid"]
