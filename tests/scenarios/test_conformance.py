@@ -199,6 +199,10 @@ def test_dry_run_changes_nothing(case):
     assert not case.changed(case.before, after, {*case.before, *after})
     assert not case.subject.locks_seen and not any(case.subject.everywhere(WORK_TABLES))
     assert not rollback_pods(done)
+    if case.declaration.name != "repair-cluster":
+        requested = {"cluster": case.subject.name, **case.parameters}
+        assert done.next[0]["runbook"] == case.declaration.name
+        assert done.next[0]["parameters"] == {key.replace("_", "-"): str(value) for key, value in requested.items()}
 
 
 @runbooks(lambda declaration: declaration.needs_approval)
@@ -221,6 +225,9 @@ def test_killed_step_is_resumed_or_rolled_back(case):
 def test_killed_step_without_a_retry_is_rolled_back(case):
     done = case.kill(stop=True)
     assert done.phase == "Failed" and rollback_pods(done), case.logs(done.name)
+    assert [(each["runbook"], each["parameters"]) for each in done.next] == [
+        ("check-cluster", {"cluster": case.subject.name})
+    ]
     if case.situation.reverts:
         case.assert_rolled_back(done)
     else:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import random
 import re
-import shlex
 import signal
 import time
 from collections.abc import Iterator
@@ -14,7 +13,7 @@ from contextlib import suppress
 import pytest
 
 from steps.clients.kube.errors import NotFound
-from steps.clients.kube.pods import name_of, why_not_ready
+from steps.clients.kube.pods import why_not_ready
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.operator.names import data_claim
@@ -44,17 +43,12 @@ def repair(outages: Outages, **parameters: str) -> Finished:
     return done
 
 
-def run_command(outages: Outages, command: str) -> Finished:
-    assert f" -n {outages.kube.namespace} " in command
-    result = outages.platform.tiphys(*shlex.split(command)[1:], "-o", "json")
-    assert result.returncode == 0, result.stdout + result.stderr
-    runs = outages.kube.all("workflows")
-    return outages.platform.ended(next(name for name in map(name_of, runs) if name in result.stdout))
-
-
-def run_printed_commands(outages: Outages, done: Finished) -> None:
-    for command in re.findall(r"tiphys submit rebuild-member .*", done.outputs["summary"]):
-        run_command(outages, command)
+def follow_advice(outages: Outages, done: Finished) -> None:
+    for _ in range(4):
+        if not done.next or done.next[0].get("manual", "").startswith("Wait"):
+            return
+        done = outages.platform.follow(done.next[0])
+    raise AssertionError(f"the advice does not end: {done.next}")
 
 
 def kill_step(platform: Platform, run: str, delay: float) -> bool:
@@ -97,7 +91,7 @@ def test_outage_with_a_damaged_member_is_repaired_although_the_step_is_killed(ou
     print(done.outputs["summary"])
     assert_one_primary(writes)
     assert {write.id for write in writes} <= outages.rows(done.outputs["new-primary"])
-    run_printed_commands(outages, done)
+    follow_advice(outages, done)
     outages.roles()
 
 
@@ -118,7 +112,7 @@ def test_pod_in_terminating_is_released_and_a_foreign_lock_is_restored(outages: 
     finally:
         kube.annotate("innodbclusters", NAME, {"tiphys.dev/drill": None})
     assert done.outputs["new-primary"] in survivors
-    run_printed_commands(outages, done)
+    follow_advice(outages, done)
     outages.roles()
 
 
@@ -141,7 +135,7 @@ def test_loser_of_a_split_brain_is_kept_out_until_it_is_rebuilt(outages: Outages
     assert "from=POD" in outages.platform.run("repair-cluster", cluster=NAME).outputs["plan"]
     done = repair(outages, **{"from": primary})
     assert topology(outages.platform, NAME).online == 2 and outages.sql(loser, FLAGS) == [(0, "")]
-    run_printed_commands(outages, done)
+    follow_advice(outages, done)
     assert all(outages.rows(pod) & {1, 2, 3} == {2, 3} for pod in outages.roles())
 
 
@@ -158,11 +152,11 @@ def test_errant_write_spreads_only_if_its_printed_command_is_run(outages: Outage
     refused = outages.platform.run("repair-cluster", cluster=NAME, accept="unreachable", dry_run="false")
     print(refused.outputs["plan"])
     assert refused.phase == "Failed" and 7 in outages.rows(sound)
-    discard, keep = re.findall(r"tiphys submit repair-cluster .*", refused.outputs["plan"])
-    done = run_command(outages, keep if is_kept else discard)
+    discard, keep = refused.next
+    done = outages.platform.follow(keep if is_kept else discard)
     print(done.outputs["summary"])
     assert ("Spread to all members" in done.outputs["summary"]) == is_kept
-    run_printed_commands(outages, done)
+    follow_advice(outages, done)
     assert [7 in outages.rows(pod) for pod in outages.roles()] == [not is_kept] * 3
 
 
@@ -224,7 +218,7 @@ def test_random_outage_has_one_primary_and_no_unannounced_loss(outages: Outages,
             outages.reconnect(pod)
         # Rebuild the members that can have other data, and let the rest return.
         for pod in pods:
-            is_out = f"member={pod}" in done.outputs["summary"]
+            is_out = f"{pod} stays out" in done.outputs["summary"]
             if is_out and (pod == pods[0] or pod not in damaged + isolated):
                 accept = "unreachable,divergence,errant-transactions,newer-data"
                 platform.succeeds("rebuild-member", cluster=NAME, member=pod, accept=accept)

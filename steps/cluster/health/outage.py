@@ -20,7 +20,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.topology import Topology
-from steps.core.advice import Advice, submit
+from steps.core.advice import Advice
 from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 
@@ -42,12 +42,12 @@ _SIGKILL = 137
 
 
 def show_repair(cluster: str) -> Advice:
-    return submit("repair-cluster", "A dry run shows what a repair would do.", cluster=cluster, dry_run=True)
+    return Advice(reason="A dry run shows the plan.", runbook="repair-cluster", parameters={"cluster": cluster})
 
 
 def repair_command(cluster: str, namespace: str = "") -> str:
     """Return the command that shows the plan for a repair. It changes nothing."""
-    return show_repair(cluster).command(namespace)
+    return show_repair(cluster).command(namespace).removesuffix(" --wait")
 
 
 @dataclass(frozen=True)
@@ -143,13 +143,14 @@ def _why_stopped(pod: Object, now: datetime, cause: str = "") -> str:
         cause: The reason why the server failed to start, if its log shows one.
     """
     name, by_type = name_of(pod), conditions(pod)
+    target = f"{name} -n {namespace}" if (namespace := lookup(pod, "metadata", "namespace")) else name
     if is_terminating(pod):
         return f"{name} is stuck in Terminating" if abandoning_finalizers(pod, now) else ""
     if lookup(by_type, "PodScheduled", "reason") == "Unschedulable":
-        return f"{name} cannot be scheduled on any node (see kubectl describe pod {name})"
+        return f"{name} cannot be scheduled on any node (see kubectl describe pod {target})"
     for key in ("initContainerStatuses", "containerStatuses"):
         for container in lookup(pod, "status", key) or []:
-            if failure := _start_failure(name, container, cause):
+            if failure := _start_failure(target, container, cause):
                 return f"{name} cannot start: {failure}"
     since = parse_time(lookup(by_type, "ContainersReady", "lastTransitionTime"))
     if since and now - since > timedelta(minutes=OVERDUE_MINUTES):

@@ -78,7 +78,7 @@ def resize_advice(cluster: str, reason: str, used_bytes: int, current_bytes: int
 
 
 def resize_command(cluster: str, used_bytes: int, current_bytes: int = 0) -> str:
-    return resize_advice(cluster, "", used_bytes, current_bytes).command("")
+    return resize_advice(cluster, "", used_bytes, current_bytes).command("").removesuffix(" --wait")
 
 
 def quantity(text: str) -> int:

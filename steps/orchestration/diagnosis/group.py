@@ -112,7 +112,7 @@ def _wait_or_bring_back(survey: Survey, pods: list[str], resources: Resources, n
     if resources.unexplained:
         return [check_cluster(survey.cluster, f"{join_names(sorted(resources.unexplained))} has stopped.")]
     if starting := [pod for pod in pods if pod not in resources.absent]:
-        reason = f"{join_names(starting)} is restarting or has no pod yet."
+        reason = f"{join_names(starting)} is restarting."
         return [then_check(f"Wait up to {OVERDUE_MINUTES} minutes for it", reason, survey.cluster, namespace)]
     reasons = [resources.absent[pod] for pod in pods if pod not in resources.damaged]
     action = "Remove that cause without deleting a volume"

@@ -61,6 +61,7 @@ def read_resources(kube: Kube, cluster: Cluster, credentials: Credentials, surve
         for each in with_remedies(kube, with_declared(kube, cluster), credentials, full):
             seen = f"the volume of {each.pod} is full"
             found.exhausted[each.pod] = Finding("disk", CRITICAL, seen, DISK_IMPACT, advice=each.advice)
+    found.absent |= {name: f"the pod {name} does not exist" for name, pod in survey.pods.items() if not pod.uid}
     for pod, volume in zip(pods, volumes, strict=True):
         name, status = name_of(pod), survey.servers.get(name_of(pod))
         container = next((c for c in lookup(pod, "status", "containerStatuses") or [] if c["name"] == CONTAINER), None)

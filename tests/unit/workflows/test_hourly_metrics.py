@@ -34,12 +34,12 @@ def recorded(play: Play) -> list[dict[str, str]]:
 
 @pytest.mark.parametrize(("code", "phase"), [(0, "Succeeded"), (31, "Failed")])
 def test_every_cluster_is_recorded_with_one_pod_whatever_the_result(code: int, phase: str) -> None:
-    play = run(End(code, {"cluster-metrics": TWO, "checked-at": "1798275600", "health": "critical"}))
+    play = run(End(code, {"cluster-metrics": TWO, "checked-at": "1798275600", "health": "critical", "next": "[]"}))
     assert (play.phase, play.created[:1]) == (phase, ["wf(0)"])
     assert ["notify" in name for name in play.created[1:]] == [True] * bool(code)
     assert recorded(play) == [{**entry, "checked-at": "1798275600"} for entry in json.loads(TWO)]
     assert outputs_of(play.workflow)["health"] == "critical"
-    assert [line.plain for line in summary(play.workflow)] == ["health  critical"]
+    assert [line.plain for line in summary(play.workflow)][:2] == ["health  critical", *["Next:"] * bool(code)]
     check_row, handler_row = (row for row in rows(play.workflow) if "notify" not in row.name)
     assert ("exit code 31" in check_row.message) == bool(code)
     assert (handler_row.name, handler_row.phase) == ("onExit", "Succeeded")

@@ -195,7 +195,8 @@ def test_backup_key_is_passed_only_to_steps_that_need_it(template: dict[str, Any
 
 def test_outputs_and_artifacts_come_from_the_return_type(template: dict[str, Any]) -> None:
     manifest = template["spec"]["templates"][0]
-    loudness, notes = manifest["outputs"]["parameters"]
+    loudness, notes, advice = manifest["outputs"]["parameters"]
+    assert advice["globalName"] == "next"
     assert (loudness["globalName"], loudness["valueFrom"]["path"]) == ("loudness", "/tmp/outputs/loudness")
     assert "globalName" not in notes
     (score,) = manifest["outputs"]["artifacts"]

@@ -104,7 +104,7 @@ def test_template_has_s3_settings_and_global_outputs() -> None:
     published = {each["globalName"] for each in outputs if each["name"] != "asks-approval"}
     assert published == {
         *("backup", "rows", "seconds", "seconds-applied", "gtid", "gtids-taken", "aside", "checked"),
-        *("verdict", "missing-objects", "members-online", "left-out"),
+        *("verdict", "missing-objects", "members-online", "left-out", "next"),
         *("transactions", "last-gtid", "last-committed", "next-gtid", "next-committed", "disabled-events"),
         *("prepared-xa", "old-rows", "plan"),
     }

@@ -67,10 +67,10 @@ def test_too_many_connections_is_not_reported_as_lost_quorum() -> None:
 
 def test_member_missing_from_the_metadata_is_reported_with_a_remedy() -> None:
     second = bad(replace(GOOD, pending=PendingWork(("demo-1",))))["metadata"]
-    assert second.severity == "warning" and second.run.endswith(REPAIR)
+    assert second.severity == "warning" and second.run.startswith(REPAIR)
     first = bad(replace(GOOD, pending=PendingWork(("demo-0", "demo-1"), primary_unregistered=True)))["metadata"]
     assert (first.severity, first.seen) == ("critical", "the primary, demo-0, is missing from the cluster metadata")
-    assert first.run == f"run: {REPAIR}"
+    assert first.run == f"{REPAIR} --wait"
     unread = {item.check: item.severity for item in judge_facts(replace(GOOD, pending=PendingWork(error="refused")))}
     assert unread["metadata"] == "unknown"
 
@@ -108,7 +108,7 @@ def test_missing_routers_are_a_warning_and_none_is_critical() -> None:
 
 def test_even_count_lag_missing_keys_errant_gtids_and_pods_are_reported() -> None:
     even = replace(GOOD, topology=topology(*["ONLINE"] * 4), operator_online=4)
-    assert bad(even)["member count"].run == "run scale-cluster with servers=5"
+    assert bad(even)["member count"].run == "tiphys submit scale-cluster -p cluster=demo -p servers=5 --wait"
     assert bad(replace(GOOD, queues={"demo-1": Queues(600, 600)}))["lag"].severity == "warning"
     many = [f"s.t{n}" for n in range(8)]
     assert "s.t4 and 3 more" in bad(replace(GOOD, keyless=many))["primary keys"].seen
@@ -123,7 +123,7 @@ def test_abandoned_pod_is_reported_with_the_command_to_release_it() -> None:
     )
     runs = [each.run for each in judge_pods(facts)]
     assert runs == [f"run: {REPAIR}; or release the pod with: kubectl patch", "run kubectl describe on that pod"]
-    assert judge_pods(replace(facts, topology=Topology("demo", 3)))[0].run == f"run: {REPAIR}"
+    assert judge_pods(replace(facts, topology=Topology("demo", 3)))[0].run == f"{REPAIR} --wait"
 
 
 def test_group_without_a_quorum_is_reported_with_its_obstacle() -> None:
@@ -133,7 +133,7 @@ def test_group_without_a_quorum_is_reported_with_its_obstacle() -> None:
 
 def test_stuck_group_of_one_is_reported_with_the_repair() -> None:
     found = bad(replace(GOOD, topology=topology("ONLINE", expected=3), stuck_alone=True))["members"]
-    assert (found.severity, found.run) == ("critical", f"run: {REPAIR}")
+    assert (found.severity, found.run) == ("critical", f"{REPAIR} --wait")
 
 
 def test_member_left_in_multi_primary_mode_is_reported_with_the_repair() -> None:
@@ -141,7 +141,7 @@ def test_member_left_in_multi_primary_mode_is_reported_with_the_repair() -> None
     modes = {"demo-0": "ON", "demo-1": "ON", "demo-2": "OFF"}
     servers = [Server(pod, datetime.now(UTC), settings={SINGLE: mode}) for pod, mode in modes.items()]
     (found,) = judge_mode(servers, group)
-    assert (found.seen, found.run) == ("left in multi-primary mode: demo-2", f"run: {REPAIR}")
+    assert (found.seen, found.run) == ("left in multi-primary mode: demo-2", f"{REPAIR} --wait")
     assert judge_mode(servers[:2], group) == []
 
 

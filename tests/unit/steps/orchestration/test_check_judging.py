@@ -192,7 +192,10 @@ def test_multi_primary_mode_is_a_warning_even_with_one_member() -> None:
         item for item in judge.judge_all(replace(INSPECTION, facts=many, servers=servers)) if item.severity == WARNING
     ]
     assert (result.check, result.seen) == ("mode", "multi-primary: demo-0, demo-1, demo-2")
-    assert "does not rejoin" in result.means and result.run == "run set-topology with mode=single-primary"
+    assert (
+        "does not rejoin" in result.means
+        and result.run == "tiphys submit set-topology -p cluster=demo -p mode=single-primary --wait"
+    )
     last = replace(topology, members=members[:1], primary=members[0])
     assert only(members_judge.judge_mode(servers, last)).seen == "multi-primary: demo-0"
     assert members_judge.judge_mode(INSPECTION.servers, GOOD.topology) == []

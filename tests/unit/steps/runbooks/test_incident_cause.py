@@ -81,7 +81,7 @@ def test_recordings_of_oracles_operator(recording: str, seconds: int, online: An
 def test_drill_that_holds_the_lock_is_the_cause(recording: str) -> None:
     evidence = oracle(recording, 30, PODS, lock=True)
     cause = diagnose(evidence)
-    assert cause.kind == "own-run" and f"`tiphys logs {cause.detail}`" in wording.advice(cause, evidence)
+    assert cause.kind == "own-run" and f"`tiphys logs {cause.detail} -n tiphys`" in wording.advice(cause, evidence)
     assert diagnose(replace(evidence, runs=[])).kind != "own-run", "the lock of a run that is gone explains nothing"
 
 

@@ -130,7 +130,8 @@ def test_incident_report_says_why_a_member_cannot_start_without_quoting_its_log(
         logs={ContainerRun("demo-2", "", "mysql", 0): log},
     )
     advice = wording.advice(diagnose(evidence), evidence)
-    assert "demo-2 cannot start: InnoDB cannot read its data files" in advice and f"`{REPAIR}`" in advice
+    assert "demo-2 cannot start: InnoDB cannot read its data files" in advice
+    assert f"`tiphys submit repair-cluster -n {evidence.namespace} -p cluster=demo`" in advice
     assert "DD Storage" not in advice
 
 

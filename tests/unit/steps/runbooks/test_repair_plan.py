@@ -13,6 +13,8 @@ from steps.cluster.repair.plan import Kind, Plan, Request, make_plan
 from steps.cluster.repair.pods import FINALIZERS, judge_pod, node_problem
 from steps.cluster.repair.state import FORCING, Pod, Status, Survey
 from steps.cluster.topology import Member, View
+from steps.orchestration.diagnosis.group import outsider_advice, repair_advice
+from steps.orchestration.diagnosis.resources import Resources
 from steps.runbooks.repair_cluster.wording import describe_plan, scope
 
 GROUP = "8a94f357-aab4-11df-86ab-c80aa9420000"
@@ -20,6 +22,7 @@ ERRANT = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:1"
 A, B, C = PODS = ("db-0", "db-1", "db-2")
 STOPPED, RUNNING = Pod(stopped=True, detail="mysqld is stopped"), Pod(detail="its node is not Ready")
 ACCEPT = Request(accept_unreachable=True)
+DAMAGED = Resources(absent={C: "it cannot start"}, damaged={C})
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
 
 
@@ -61,6 +64,39 @@ def refusal(state: Survey, request: Request = ACCEPT) -> str:
     return "; ".join(make_plan(state, request).refusals)
 
 
+def advised(state, resources):
+    return repair_advice(state, Request(), make_plan(state, Request()), resources, "shop")
+
+
+def test_no_loss_is_advised_while_a_server_restarts_or_its_log_cannot_be_read():
+    down = survey(server(A), server(B), STOPPED)
+    running = survey(server(A, online=(A, B)), server(B, online=(A, B)), STOPPED)
+    for resources, action in ((Resources(), "Wait"), (replace(DAMAGED, unexplained={C}), "tiphys submit check-")):
+        plan = make_plan(running, Request())
+        for [entry] in (advised(down, resources), outsider_advice(running, plan, resources, "shop")):
+            assert entry.risk == "none" and entry.action("shop").startswith(action)
+
+
+def test_person_decides_between_two_groups():
+    state = survey(server(A, online=(A, B)), server(B, online=(A, B)), server(C, online=(C,)))
+    decision, *repairs = advised(state, Resources())
+    assert "decide" in decision.manual
+    assert [(each.risk, each.parameters["from"]) for each in repairs] == [("data-loss", pod) for pod in PODS]
+
+
+def test_primary_with_a_backlog_is_awaited():
+    primary = server(A, online=PODS, received=gtids(12))
+    assert steps(make_plan(survey(primary, server(B, online=PODS), server(C, online=PODS)), Request())) == ["wait"]
+
+
+def test_init_connect_is_in_the_plan_but_not_in_the_advice():
+    primary = server(A, online=PODS, lockouts=("init_connect",), init_connect="CALL audit('key')")
+    state = survey(primary, server(B, online=PODS), server(C, online=PODS))
+    plan = make_plan(state, Request())
+    assert "audit('key')" in describe_plan(state, plan, "", []) and scope(state, plan) == ["turning off init_connect"]
+    assert "audit" not in advised(state, Resources())[0].reason
+
+
 def test_damaged_member_needs_accept_and_gets_a_rebuild_command() -> None:
     state = survey(server(A, 9), server(B, 10), STOPPED)
     assert "accept=unreachable" in refusal(state, Request())
@@ -68,7 +104,8 @@ def test_damaged_member_needs_accept_and_gets_a_rebuild_command() -> None:
     assert steps(plan) == [f"bootstrap {B}", f"rejoin {A}"]
     text = describe_plan(state, plan, "not enabled", [])
     assert f"{C} does not respond and could have transactions" in text
-    assert f"rebuild-member -p cluster=db -p member={C} -p accept=unreachable" in text
+    [rebuild] = outsider_advice(state, plan, DAMAGED, "shop")
+    assert (rebuild.risk, rebuild.parameters) == ("data-loss", {"cluster": "db", "member": C, "accept": "unreachable"})
 
 
 def test_rebuild_commands_work_if_most_members_are_out() -> None:
@@ -139,13 +176,13 @@ def test_conflict_needs_a_winner_and_shows_the_loss() -> None:
 
 def test_plan_marks_an_errant_write_and_offers_each_choice() -> None:
     state = survey(server(A), server(B, executed=gtids(10, f"{B}:1")), STOPPED)
-    text = describe_plan(state, make_plan(state, Request()), "not enabled", [], "shop")
+    text = describe_plan(state, make_plan(state, Request()), "not enabled", [])
     flat = " ".join(text.split())
     assert f"errant: 1 transaction ({B}:1)" in flat
     assert f"With from={A}: - not kept:" in flat and f"not kept: {B} has 1 transaction ({B}:1) that {A} lacks" in flat
     assert f"With from={B}: - spreads to all members: {B} has 1 transaction ({B}:1) that the group never" in flat
-    assert [line for line in text.splitlines() if "tiphys" in line] == [
-        f"  tiphys submit repair-cluster -n shop -p cluster=db -p from={pod} -p accept=unreachable -p dry-run=false "
+    assert [each.command("shop") for each in advised(state, DAMAGED)] == [
+        f"tiphys submit repair-cluster -n shop -p cluster=db -p from={pod} -p accept=unreachable -p dry-run=false "
         "--wait"
         for pod in (A, B)
     ]
@@ -191,12 +228,12 @@ def test_server_that_is_behind_can_be_chosen_if_those_ahead_are_errant() -> None
     assert [request.winner for request, _ in choices] == [C, B]
 
 
-def test_commands_are_offered_only_after_fencing() -> None:
+def test_fencing_is_left_to_a_person() -> None:
     state = survey(server(A), server(B, executed=gtids(10, f"{B}:1")), RUNNING)
     assert f"fenced={C}" in refusal(state)
-    assert "tiphys submit" not in describe_plan(state, make_plan(state, ACCEPT), "", [])
-    fenced = make_plan(state, Request(fenced=frozenset([C])))
-    assert describe_plan(state, fenced, "", []).count(f"-p accept=unreachable -p fenced={C}") == 2
+    bring_back, *repairs = advised(state, Resources(absent={C: "its node is lost"}))
+    assert bring_back.risk == "none" and len(repairs) == 2
+    assert all(f"-p accept=unreachable -p dry-run=false -p fenced={C}" in each.manual for each in repairs)
 
 
 def test_errant_write_after_the_approved_plan_is_refused() -> None:
@@ -318,7 +355,7 @@ def test_only_a_live_kubelet_proves_that_a_server_is_stopped(pod, nodes, stopped
 
 
 @pytest.mark.parametrize(
-    ("status", "minutes", "trusted"), [("True", 5, True), ("True", 7, False), ("Unknown", 0, False)]
+    ("status", "minutes", "trusted"), [("True", 7.5, True), ("True", 10, False), ("Unknown", 0, False)]
 )
 def test_node_must_be_ready_and_recently_heard_from(status, minutes, trusted) -> None:
     ready = {"type": "Ready", "status": status, "lastHeartbeatTime": (NOW - timedelta(minutes=minutes)).isoformat()}

@@ -94,21 +94,22 @@ def disk(used, size):
 
 
 def test_advice_is_to_purge_if_that_is_enough():
-    assert advice(disk(9, 10)) == "purging frees 2.0 GiB: run `tiphys submit purge-binlogs -p cluster=db`"
+    assert "full. Purging frees 2.0 GiB. `tiphys submit purge-binlogs -p cluster=db --wait`" in advice(disk(9, 10))
 
 
 def test_advice_offers_both_if_the_last_day_must_go():
     text = advice(disk(19, 20))
-    assert "2.0 GiB, or 4.0 GiB" in text and "-p keep=0`" in text and "-p storage=32Gi`" in text
+    assert "frees 4.0 GiB" in text and text.index("-p keep=0 ") < text.index("-p storage=32Gi ")
 
 
 def test_advice_is_to_resize_if_a_reader_holds_the_files():
-    assert advice(disk(9, 10), Reader("the archive", gtids("1-20"))) == (
-        "purging frees only 1.0 GiB (3.0 GiB must be kept: the archive lacks 20 transactions in these files); "
-        "run `tiphys submit resize-storage -p cluster=db -p storage=15Gi`"
+    assert advice(disk(9, 10), Reader("the archive", gtids("1-20"))).startswith(
+        "The volume of db-0 is 90% full, and "
+        "purging frees only 1.0 GiB (3.0 GiB must be kept: the archive lacks 20 transactions in these files). "
+        "`tiphys submit resize-storage -p cluster=db -p storage=15Gi --wait`"
     )
 
 
 def test_advice_for_a_full_claim_uses_the_claim_size():
     volume = Volume("db-0", "data", claimed_bytes=10 * GIB, stored_bytes=9 * GIB)
-    assert advice(volume, files=()).endswith("-p storage=15Gi`")
+    assert advice(volume, files=()).endswith("-p storage=15Gi --wait`")
