@@ -74,6 +74,7 @@ nav:
       - physical-restore.md
       - import.md
       - point-in-time.md
+      - advice.md
       - cluster-down.md
       - disaster-recovery.md
   - Operate:
