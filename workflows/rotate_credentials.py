@@ -14,7 +14,7 @@ new password during the change. Rotating `router` restarts the Routers one at a 
 
 Root's old password works until a second run with `discard-old`. If a Secret and MySQL disagree about a password, the
 run is refused unless `trust` names one side. If another tool manages the root Secret, change the password there first,
-and set `trust` to `secret`. All members must be ONLINE. `dry-run` only shows the plan.
+and set `trust` to `secret`. Rotating `operator` needs all members ONLINE. `dry-run` only shows the plan.
 """
 
 

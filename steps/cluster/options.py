@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from typing import Protocol, TypeVar
 
 import click
 
+from steps.core.advice import Advice, Risk, submit
 from steps.core.declare import TargetOptions, option, option_field
 from steps.core.errors import BadParameters
 from steps.core.log import log
@@ -97,3 +98,9 @@ def member_timeout_option(action: str = "shut down, start and catch up") -> Call
 def log_obstacles(obstacles: Iterable[Obstacle], accepted: Collection[str]) -> None:
     for item in obstacles:
         log("obstacle-found", name=item.name, seen=item.seen, means=item.means, accepted=item.name in accepted)
+
+
+def resubmit(runbook: str, options: RunOptions, reason: str, risk: Risk = Risk.NONE, **changes: object) -> Advice:
+    """Return the advice to make a real run with the same options, except for `changes`."""
+    given = {each.name: value for each in fields(options) if (value := getattr(options, each.name)) != each.default}
+    return submit(runbook, reason, risk, **given | {"namespace": None, "workflow": None, "dry_run": False} | changes)

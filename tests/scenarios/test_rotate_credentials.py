@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import json
 import random
-import re
 import time
 from collections.abc import Iterator
 from contextlib import suppress
@@ -107,9 +105,7 @@ def test_printed_command_replaces_a_leaked_router_password(platform: Platform, s
         query(connection, "ALTER USER %s@'%' IDENTIFIED BY 'Emergency-1'", [leaked.user])
     refused = platform.run("rotate-credentials", cluster=CLUSTER, accounts="router")
     assert refused.phase == "Failed" and login(platform, "router") == leaked
-    trust_server, _ = re.findall(r"`tiphys (submit [^`]*)`", refused.outputs["summary"])
-    submitted = platform.tiphys(*trust_server.split(), "-o", "json")
-    done = platform.ended(json.loads(submitted.stdout)["metadata"]["name"])
+    done = platform.follow(refused.next[0])
     assert done.phase == "Succeeded", platform.logs(done)
     print(refused.outputs["summary"], done.outputs["summary"], sep="\n")
     for address in addresses(platform):

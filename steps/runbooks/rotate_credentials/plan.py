@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 
 from steps.clients.mysql.password_hash import is_supported, matches
+from steps.cluster.resource import Cluster
+from steps.cluster.secret_advice import disagreement_advice, rotation_advice
+from steps.core.advice import Advice, Risk, manual, submit
 from steps.core.errors import BadParameters
 from steps.runbooks.rotate_credentials.secret import ACCOUNTS, ROOT, ROUTER, AccountSecret
 
@@ -99,10 +102,12 @@ def parse_accounts(text: str) -> list[str]:
 
 def command(cluster: str, namespace: str, account: str, *, discard: bool = False, trust: str = NEITHER) -> str:
     """Return the command that rotates an account's password, or that discards the old one."""
-    line = f"tiphys submit {NAME} -n {namespace} -p cluster={cluster} -p accounts={account}"
-    if trust != NEITHER:
-        line += f" -p trust={trust}"
-    return f"{line} -p discard-old=true" if discard else line
+    values = {"trust": None if trust == NEITHER else trust, "discard_old": discard or None}
+    return (
+        submit(NAME, "", Risk.NONE, cluster=cluster, accounts=account, **values)
+        .command(namespace)
+        .removesuffix(" --wait")
+    )
 
 
 def choose_action(rotation: Rotation, workflow: str, discard_old: bool, trust: str = NEITHER) -> Action:
@@ -133,7 +138,7 @@ def _action_without_trust(rotation: Rotation, workflow: str) -> Action:
     return Action.GENERATE
 
 
-def refusals(rotation: Rotation, action: Action, namespace: str, routers: int = 0) -> list[str]:
+def refusals(rotation: Rotation, action: Action, namespace: str = "") -> list[str]:
     """Return the reasons why the action would fail or lock a client out."""
     secret = rotation.secret
     if not rotation.stored:
@@ -149,40 +154,41 @@ def refusals(rotation: Rotation, action: Action, namespace: str, routers: int = 
         return []
     if action is Action.GENERATE and not secret.is_writable:
         cause = f"{secret.owner} manages Secret {secret.name}" if secret.owner else f"Secret {secret.name} is immutable"
-        return [
-            f"{cause}; remove {secret.account} from accounts, or set a new password at the Secret's source, wait until "
-            f"the Secret has it, and run `{command(rotation.cluster, namespace, secret.account, trust=SECRET)}`"
-        ]
+        return [f"{cause}, so this runbook cannot store a new password there"]
     reasons = []
     if rotation.may_discard and _would_push_out(rotation, action):
-        reasons.append(
-            f"{secret.user} still has an old password, which another rotation would remove; if no application uses "
-            f"it, first run `{command(rotation.cluster, namespace, secret.account, discard=True)}`"
-        )
+        reasons.append(f"{secret.user} still has an old password, which another rotation would remove")
     if action is Action.UNDECIDED:
-        reasons.append(_describe_choice(rotation, namespace, routers))
+        reasons.append(f"Secret {secret.name} and MySQL disagree about the password of {rotation.names}")
     return reasons
 
 
-def _describe_choice(rotation: Rotation, namespace: str, routers: int) -> str:
-    """Return both ways to end a disagreement. The first cannot restore a leaked password."""
+def remedies(rotation: Rotation, action: Action, cluster: Cluster) -> list[Advice]:
+    """Return the ways out of `refusals`. The first cannot restore a leaked password."""
     secret = rotation.secret
-    outage = " -p allow-outage=true" if secret.account == ROUTER and routers == 1 else ""
+    if not rotation.stored or not all(is_supported(each.current) for each in rotation.stored):
+        return []
+    if action is Action.DISCARD and secret.pending:
+        return [rotation_advice(cluster, secret.account, "Finish the rotation before you discard the old password.")]
+    found = []
+    if rotation.may_discard and _would_push_out(rotation, action):
+        found.append(discard_advice(cluster, secret.account))
+    ways = disagreement_advice(cluster.namespace, cluster, secret.account)
+    if not secret.is_writable:
+        source, reason = f"at the source of Secret {secret.name}", "This runbook cannot write the Secret."
+        if rotation.is_in_sync:
+            apply = ways[1].command(cluster.namespace)
+            return [*found, manual(f"Set a new password {source}. When the Secret has it, run:\n{apply}", reason)]
+        ways[0] = manual(f"If the password was changed in MySQL, set that password {source}.", reason)
+    return found + ways if action in (Action.UNDECIDED, Action.DISCARD) or not secret.is_writable else found
 
-    def run(trust: str) -> str:
-        return f"run `{command(rotation.cluster, namespace, secret.account, trust=trust)}{outage}`"
 
-    if secret.is_writable:
-        keep_server = f"{run(SERVER)}, which sets a new password in both, so that the Secret's present one is rejected"
-    else:
-        keep_server = "set that password at the Secret's source"
-    until = "until you discard it" if secret.account == ROOT else "only until the end of that run"
-    return (
-        f"Secret {secret.name} and MySQL disagree about the password of {rotation.names}. If the password was changed "
-        f"in MySQL, for example after a leak, {keep_server}. If it was changed in the Secret, {run(SECRET)}, which "
-        f"makes the Secret's password work, even if it has leaked. After a run with trust, MySQL's present password "
-        f"works {until}"
+def discard_advice(cluster: Cluster, account: str) -> Advice:
+    reason = (
+        f"The previous {account} password still works on {cluster.name}. Discard it after all applications have the "
+        "new one. Any client that still uses it can then no longer log in."
     )
+    return replace(rotation_advice(cluster, account, reason, discard_old=True), risk=Risk.DOWNTIME)
 
 
 def _would_push_out(rotation: Rotation, action: Action) -> bool:

@@ -1,9 +1,16 @@
 """The declaration of `rotate-credentials`. It needs no rollback, because no intermediate state rejects a login."""
 
-from steps.core.runbook import PREFLIGHT, Declaration
+from steps.core.runbook import PREFLIGHT, REPAIR, REPAIR_PRIORITY, Declaration
 
 RUNBOOK = Declaration(
-    name="rotate-credentials", changes=("settings",), dry_run=PREFLIGHT, account="tiphys-credentials", cluster_lock=True
+    name="rotate-credentials",
+    lock=REPAIR,
+    limited=False,
+    priority=REPAIR_PRIORITY,
+    changes=("settings",),
+    dry_run=PREFLIGHT,
+    account="tiphys-credentials",
+    cluster_lock=True,
 )
 
 STEPS = {

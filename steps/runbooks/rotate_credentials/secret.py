@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
 from steps.cluster.client import Kube
-from steps.cluster.operator import names
 from steps.cluster.operator.accounts import ADMIN_KEYS, ROUTER_KEYS
 from steps.cluster.resource import KIND, Cluster
+from steps.cluster.secret_advice import secret_name
 from steps.cluster.spec.gitops import ARGO_CD, manager_of
 from steps.core.errors import Refused
 
@@ -62,8 +62,7 @@ class AccountSecret:
 
 def read_secret(kube: Kube, cluster: Cluster, account: str) -> AccountSecret:
     """Read the Secret of one of a cluster's accounts. Raise Refused if it has no user name or password."""
-    generated = {OPERATOR: names.admin_secret(cluster.name), ROUTER: names.router_secret(cluster.name)}
-    name = generated.get(account, cluster.root_secret)
+    name = secret_name(cluster, account)
     secret = kube.get("secrets", name)
     data = secret.get("data") or {}
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
+from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, refuses_statement, session
 from steps.clients.mysql.password_hash import hash_like, matches
 from steps.cluster.client import Kube
@@ -12,13 +13,14 @@ from steps.cluster.operator.accounts import pods_with_accounts
 from steps.cluster.primary import primary_session
 from steps.cluster.resource import Cluster
 from steps.cluster.tls import trust_for
-from steps.cluster.topology import read_views, server_addresses
+from steps.cluster.topology import Topology, read_views, server_addresses
 from steps.core.errors import StepError, Temporary, TimedOut
 from steps.core.log import log
 from steps.core.polling import poll
 from steps.runbooks.rotate_credentials.plan import StoredAccount
 from steps.runbooks.rotate_credentials.secret import OPERATOR, ROOT, read_secret
 
+LOCK_SECONDS = 20
 _ACCOUNTS_SQL = """
 SELECT CAST(host AS CHAR), CAST(plugin AS CHAR), CAST(authentication_string AS CHAR),
   CAST(COALESCE(user_attributes ->> '$.additional_password', '') AS CHAR)
@@ -30,23 +32,39 @@ class Servers:
     """The members and read replicas of one cluster.
 
     Attributes:
-        login: The operator's account, which also works if the root Secret was changed before MySQL. If no server
-            accepts that account, root is used. A pending password is tried after the Secret's current one.
+        login: The operator's account, which also works if the root Secret was changed before MySQL. If the group
+            rejects that account, root is used. A pending password is tried after the Secret's current one.
         seconds: Timeout for all servers to apply a change.
     """
 
     def __init__(self, kube: Kube, cluster: Cluster, seconds: float) -> None:
         self._kube, self._cluster, self.seconds = kube, cluster, seconds
         self._previous_login: Credentials | None = None
+        self._present: set[str] | None = None
+        accepted = []
         for account in (OPERATOR, ROOT):
             secret = read_secret(kube, cluster, account)
             for password in filter(None, (secret.password, secret.pending)):
-                self.login = Credentials(secret.user, password, trust_for(kube, cluster))
-                if read_views(self.addresses(), self.login)[0]:
+                self.login = Credentials(secret.user, password, trust_for(kube, cluster), eventual=True)
+                views = read_views(self.addresses(), self.login)[0]
+                # A server outside the group may still accept a password that the group has replaced.
+                if any(view.has_quorum for view in views.values()):
                     return
+                accepted += [self.login] if views else []
+        self.login = next(iter(accepted), self.login)
 
     def addresses(self) -> dict[str, str]:
-        return server_addresses(pods_with_accounts(self._kube, self._cluster.name))
+        found = server_addresses(pods_with_accounts(self._kube, self._cluster.name))
+        return found if self._present is None else {pod: found.get(pod, "") for pod in sorted(self._present)}
+
+    def skip_absent(self, topology: Topology) -> list[str]:
+        """From now on use only the ONLINE members and the ready read replicas. Return the other servers."""
+        pods = pods_with_accounts(self._kube, self._cluster.name)
+        members = {*topology.views, *topology.unreachable}
+        self._present = {name_of(pod) for pod in pods if is_ready(pod)} - members
+        self._present |= {each.pod for each in topology.members if each.state == "ONLINE"} & set(topology.views)
+        expected = (f"{topology.cluster}-{number}" for number in range(topology.expected))
+        return sorted({*expected, *map(name_of, pods)} - self._present)
 
     def read(self, user: str) -> dict[str, list[StoredAccount]]:
         """Return the accounts with this user name on each server, by pod name."""
@@ -130,9 +148,13 @@ def _alter(connection: Connection, clause: str, accounts: Sequence[Sequence[str]
     if not accounts:
         return
     statement = "ALTER USER IF EXISTS " + ", ".join([clause] * len(accounts))
+    # A statement that outlived its client behind a backup's lock could run after the retry's, and RETAIN twice.
+    query(connection, f"SET SESSION lock_wait_timeout = {LOCK_SECONDS}")
     try:
         query(connection, statement, [value for account in accounts for value in account])
     except mysql.connector.Error as error:
+        if error.errno == mysql.connector.errorcode.ER_LOCK_WAIT_TIMEOUT:
+            raise Temporary("A lock, such as a backup's, blocks ALTER USER. Wait for its holder, or stop it.") from None
         if not refuses_statement(error):
             raise
         # Omit the server's message, because it can quote the statement.

@@ -13,8 +13,11 @@ from steps.cluster import options as shared
 from steps.cluster.client import Kube
 from steps.cluster.operator.accounts import ARCHIVER, account_for
 from steps.cluster.resource import Cluster
+from steps.cluster.secret_advice import rotation_advice
 from steps.cluster.spec.innodbcluster import new_password
+from steps.cluster.topology import read_topology
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster, wait_until
+from steps.core.advice import Advice, Risk, offer, submit
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
@@ -30,6 +33,7 @@ from steps.runbooks.rotate_credentials.secret import OPERATOR, ROOT, ROUTER, pub
 from steps.runbooks.rotate_credentials.servers import Servers
 
 ACCOUNT_LIST = Text("a comma-separated list of accounts", "A-Za-z, ", 60, example="root,operator,router")
+ONLY_ROUTER = "the restart of the only Router needs allow-outage=true, or a second Router"
 
 OPERATOR_GRACE_SECONDS = 10.0
 """Time for the operator to finish an operation for which it has read the old password.
@@ -93,32 +97,45 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
         options = self.options
         accounts = rules.parse_accounts(options.accounts)
         servers = self.servers = Servers(self.kube, self.resource, options.timeout_seconds)
-        if self.interrupted:
+        if self.interrupted and OPERATOR in accounts and options.trust != SECRET:
             goal, deadline = "all members are ONLINE", now() + options.timeout_seconds
             wait_until(self.kube, self.cluster, servers.login, _members_missing, what=goal, deadline=deadline)
         snapshot = read_settled_cluster(self.kube, self.cluster, servers.login)
         reasons = _cluster_refusals(snapshot)
         if reasons or self.lock_refusals():  # Another run may be changing the accounts.
             return Plan(refusals=reasons)
-        routers = self.resource.router_count
+        routers, absent = self.resource.router_count, ", ".join(servers.skip_absent(snapshot.topology))
+        advice: list[Advice] = []
         for account in accounts:
             rotation, differences = _survey(self.kube, snapshot, servers, account)
             action = rules.choose_action(rotation, self.workflow, options.discard_old, options.trust)
-            reasons += differences or rules.refusals(rotation, action, options.namespace, routers)
+            is_needed_to_rejoin = account == OPERATOR or rotation.secret.user == servers.login.user
+            if absent and is_needed_to_rejoin and action in (Action.GENERATE, Action.RESUME, Action.UNDECIDED):
+                reasons.append(f"{absent} would miss a new {account} password, and could then not be made to rejoin")
+                why = f"{absent} must be ONLINE before the {account} password is replaced."
+                advice.append(submit("repair-cluster", why, cluster=self.cluster, dry_run=False))
+            if refused := differences or rules.refusals(rotation, action):
+                reasons += refused
+                advice += [] if differences else rules.remedies(rotation, action, self.resource)
             if account == ROUTER and (rotation.has_old or action is not Action.DISCARD):
                 must_work = action is Action.GENERATE and rotation.is_in_sync
                 reasons += _router_refusals(snapshot, servers, must_work, options.allow_outage)
             self.actions.append((rotation, action))
+        if reasons == [ONLY_ROUTER]:
+            why = "Allow the restart of the only Router. Clients cannot connect until it is back."
+            advice.append(shared.resubmit(RUNBOOK.name, options, why, Risk.DOWNTIME, allow_outage=True))
         if reasons:
-            return Plan(refusals=reasons)
+            return Plan(refusals=reasons, advice=advice)
+        warnings = [f"{absent} will keep the previous passwords until ONLINE again."] if absent else []
+        self.lines = [line for warning in warnings for line in wrapped(warning)]
         actions = [rules.describe(rotation, action, routers) for rotation, action in self.actions]
         log("plan-made", plan="\n".join(numbered(actions)), dry_run=self.dry_run)
         scope = [phrase for rotation, action in self.actions for phrase in rules.scope(rotation, action, routers)]
-        return Plan(actions=actions, scope=scope, may_grow="the number of Routers")
+        return Plan(actions=actions, scope=scope, warnings=warnings, may_grow="the number of Routers")
 
     def refusal(self, plan: Plan, outputs: object) -> StepError:
-        """Put the reasons into the summary even if the run is not dry, because they contain the commands to run."""
-        return Refused.because(plan.refusals, self.outputs(self.describe_refusal(plan)))
+        """Put the reasons into the summary even if the run is not dry."""
+        return Refused.because(plan.refusals, self.outputs(self.describe_refusal(plan)), plan.advice)
 
     def apply(self) -> None:
         for rotation, action in self.actions:
@@ -129,8 +146,7 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
             self.servers.verify_login(user, password)
 
     def outputs(self, summary: str) -> RotateCredentialsOutputs:
-        result = "\n".join([*self.lines, self.next_command]).strip()
-        return RotateCredentialsOutputs(summary=summary or result, next_command=self.next_command)
+        return RotateCredentialsOutputs(summary=summary or "\n".join(self.lines), next_command=self.next_command)
 
     def _rotate(self, rotation: Rotation, action: Action) -> str:
         """Carry out the plan for one account, and return its line of the summary."""
@@ -153,10 +169,12 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
         if waiting:
             trust = SECRET if action is Action.APPLY else NEITHER
             self.next_command = rules.command(waiting[0], self.kube.namespace, ROOT, trust=trust)
+            why = f"{waiting[0]} shares Secret {secret.name}, and does not have the password yet."
+            offer(rotation_advice(self.kube.cluster(waiting[0]), ROOT, why, trust=trust))
         if waiting and password != secret.password:
             return (
                 f"{rotation.names}: not finished. Secret {secret.name} keeps the old password until the new one "
-                f"also works on {', '.join(waiting)}. Next, run:"
+                f"also works on {', '.join(waiting)}."
             )
         if action in (Action.GENERATE, Action.RESUME):
             publish(self.kube, read_secret(self.kube, self.resource, secret.account), password, self.workflow)
@@ -165,19 +183,19 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
         else:
             result = f"{rotation.names}: MySQL accepts the password that Secret {secret.name} already had."
         if secret.account == ROOT:
-            return f"{result} {self._advice(rotation, waiting)}"
+            return f"{result} {self._advice(waiting)}"
         if action is not Action.FINISH or rotation.has_old:
             self._discard(rotation, password)
         if action is Action.FINISH and secret.rotated_by != self.workflow:
             result += " This run only finished an earlier rotation."
         return f"{result} MySQL's previous one is discarded."
 
-    def _advice(self, rotation: Rotation, waiting: Sequence[str]) -> str:
+    def _advice(self, waiting: Sequence[str]) -> str:
         if waiting:
-            return f"It does not work on {', '.join(waiting)} yet. To set it there too, run:"
+            return f"It does not work on {', '.join(waiting)} yet."
         self.next_command = rules.command(self.cluster, self.kube.namespace, ROOT, discard=True)
-        others = f" (also for {', '.join(rotation.sharing)})" if rotation.sharing else ""
-        return f"MySQL's previous one still works. After all applications use the Secret, run{others}:"
+        offer(*(rules.discard_advice(each, ROOT) for each in [self.resource, *_sharing(self.kube, self.resource)]))
+        return "MySQL's previous one still works."
 
     def _discard(self, rotation: Rotation, password: str) -> None:
         """Move the cluster's own clients to the new password, and discard the old one."""
@@ -223,12 +241,8 @@ def _cluster_refusals(snapshot: ClusterSnapshot) -> list[str]:
             "MySQL rejects the passwords in the Secrets of both root and the operator; store the password that MySQL "
             f"has for root as rootPassword in Secret {snapshot.cluster.root_secret}, then run this runbook again"
         ]
-    if missing := _members_missing(snapshot):
-        errors = "".join(f"; {pod}: {error}" for pod, error in snapshot.topology.unreachable.items())
-        return [
-            f"all members must be ONLINE with one primary, because a member that misses the change cannot rejoin "
-            f"({missing}{errors}); run check-cluster"
-        ]
+    if snapshot.topology.primary is None or snapshot.topology.primary.pod not in snapshot.topology.views:
+        return [f"passwords can be changed only in a group with one primary ({snapshot.topology.summary()})"]
     if snapshot.cluster_set.clusters > 1:
         return [
             f"{name} is in a ClusterSet with other clusters, whose Secrets would not receive the replicated "
@@ -239,10 +253,7 @@ def _cluster_refusals(snapshot: ClusterSnapshot) -> list[str]:
 
 def _router_refusals(snapshot: ClusterSnapshot, servers: Servers, must_work: bool, allow_outage: bool) -> list[str]:
     if snapshot.cluster.router_count == 1 and not allow_outage:
-        return [
-            "clients cannot connect while the only Router restarts; add a Router with scale-cluster, or set "
-            "allow-outage=true"
-        ]
+        return [ONLY_ROUTER]
     if not must_work:
         return []  # An unfinished rotation or a changed password may be the reason why a Router does not work.
     problems = {name_of(pod): router_problem(pod, servers.login) for pod in snapshot.routers}
@@ -276,15 +287,17 @@ def _sharing(kube: Kube, cluster: Cluster) -> list[Cluster]:
 
 
 def _clusters_without(kube: Kube, cluster: Cluster, user: str, password: str) -> list[str]:
-    """Return the clusters that share the root Secret and are not known to have the password on every server."""
+    """Return the clusters that share the root Secret and are not known to have the password in their group."""
 
     def has_password(other: Cluster) -> bool:
         try:
-            stored = Servers(kube, other, seconds=0).read(user)
+            servers = Servers(kube, other, seconds=0)
+            servers.skip_absent(topology := read_topology(kube, other.name, credentials=servers.login))
+            stored = servers.read(user)
         except StepError as error:
             log("warning-given", message=f"Cannot read the accounts of {other.name}: {error}")
             return False
-        complete = len(stored) >= other.server_count and all(stored.values())
+        complete = topology.quorum and bool(stored) and all(stored.values())
         return complete and all(matches(each.current, password) for found in stored.values() for each in found)
 
     return [other.name for other in _sharing(kube, cluster) if not has_password(other)]

@@ -10,7 +10,7 @@ metadata:
 
       Root's old password works until a second run with `discard-old`. If a Secret and MySQL disagree about a password, the
       run is refused unless `trust` names one side. If another tool manages the root Secret, change the password there first,
-      and set `trust` to `secret`. All members must be ONLINE. `dry-run` only shows the plan.
+      and set `trust` to `secret`. Rotating `operator` needs all members ONLINE. `dry-run` only shows the plan.
     workflows.argoproj.io/description: Changes the passwords of root, the operator and the Routers.
     workflows.argoproj.io/title: Rotate credentials
   labels:
@@ -138,7 +138,7 @@ spec:
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
           - name: TIPHYS_MUTEXES
-            value: cluster-{cluster},change-{cluster}
+            value: change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:
@@ -476,54 +476,6 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: rotate-credentials-gate-rotate-credentials-run-wait-for-repairs-lock
-        - - name: rotate-credentials
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: accounts
-                  value: '{{inputs.parameters.accounts}}'
-                - name: discard-old
-                  value: '{{inputs.parameters.discard-old}}'
-                - name: allow-outage
-                  value: '{{inputs.parameters.allow-outage}}'
-                - name: timeout-seconds
-                  value: '{{inputs.parameters.timeout-seconds}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: trust
-                  value: '{{inputs.parameters.trust}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: rotate-credentials-gate-rotate-credentials-run-slot
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: rotate-credentials-gate-rotate-credentials-run-lock
-      inputs:
-        parameters:
-          - name: cluster
-          - name: accounts
-          - name: discard-old
-          - name: allow-outage
-          - name: timeout-seconds
-          - name: dry-run
-          - name: trust
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.rotate-credentials.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
         - - name: rotate-credentials
             arguments:
               parameters:
@@ -544,70 +496,6 @@ spec:
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: rotate-credentials
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: rotate-credentials-gate-rotate-credentials-run-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: accounts
-          - name: discard-old
-          - name: allow-outage
-          - name: timeout-seconds
-          - name: dry-run
-          - name: trust
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.rotate-credentials.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: rotate-credentials
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: accounts
-                  value: '{{inputs.parameters.accounts}}'
-                - name: discard-old
-                  value: '{{inputs.parameters.discard-old}}'
-                - name: allow-outage
-                  value: '{{inputs.parameters.allow-outage}}'
-                - name: timeout-seconds
-                  value: '{{inputs.parameters.timeout-seconds}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: trust
-                  value: '{{inputs.parameters.trust}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: rotate-credentials-gate-rotate-credentials-run-lock
-      synchronization:
-        semaphores:
-          - configMapKeyRef:
-              name: tiphys-settings
-              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: wait-for-repairs
-      suspend:
-        duration: "0"
-    - name: rotate-credentials-gate-rotate-credentials-run-wait-for-repairs-lock
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: wait-for-repairs
-            template: wait-for-repairs
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'

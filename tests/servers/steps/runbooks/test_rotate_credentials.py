@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import re
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -15,10 +14,12 @@ from steps.cluster.client import Kube
 from steps.cluster.cluster_set import ClusterSet
 from steps.cluster.operator.accounts import ARCHIVER, account_for
 from steps.cluster.policy.declaration import PROTECTED
-from steps.core.errors import Refused, TimedOut
+from steps.core import advice
+from steps.core.errors import Refused, Temporary, TimedOut
 from steps.runbooks.archive_binlogs.account import create_account
 from steps.runbooks.rotate_credentials import servers, step
 from steps.runbooks.rotate_credentials.secret import ACCOUNTS, read_secret
+from tests.help.advice import parse_command
 from tests.help.cluster.approval import approve
 from tests.help.cluster.group_cluster import make_pod, run
 from tests.help.drills.journal import make_book
@@ -85,16 +86,15 @@ def accepted_by(credentials: Credentials) -> int:
     return sum(accepts(address, credentials) for address in THREE)
 
 
-def commands_in(text: object) -> list[str]:
-    return re.findall(r"tiphys submit [^`\n]*", str(text))
-
-
 def follow(command: str, **options: Any) -> Any:
     """Run a printed command with exactly its parameters."""
-    prefix = "tiphys submit rotate-credentials -n tiphys -p cluster=demo -p "
-    assert command.startswith(prefix)
-    pairs = (each.split("=") for each in command.removeprefix(prefix).split(" -p "))
-    return rotate(**{name.replace("-", "_"): value == "true" or value for name, value in pairs}, **options)
+    namespace, run = parse_command(command.removesuffix(" --wait") + " --wait")
+    assert (namespace, run.runbook, run.parameters["cluster"]) == ("tiphys", "rotate-credentials", "demo")
+    pairs = [pair for pair in run.parameters.items() if pair[0] != "cluster"]
+    pairs = [(name, int(value) if value.isdigit() else value) for name, value in pairs]
+    return rotate(
+        **{name.replace("-", "_"): {"true": True, "false": False}.get(value, value) for name, value in pairs}, **options
+    )
 
 
 def ways(kube: Kube, account: str) -> dict[str, str]:
@@ -108,7 +108,7 @@ def ways(kube: Kube, account: str) -> dict[str, str]:
     with pytest.raises(Refused, match="disagree about the password") as refused:
         rotate(account)
     assert state() == before
-    return {found[1] if (found := re.search(r"trust=(\w+)", each)) else "": each for each in commands_in(refused.value)}
+    return {each.parameters.get("trust", ""): each.command("tiphys") for each in refused.value.advice if each.runbook}
 
 
 def alter_user(group: list[Server], user: str, clause: str = "") -> Credentials:
@@ -140,11 +140,11 @@ def interrupt(monkeypatch: pytest.MonkeyPatch, function: str, run_step: Callable
 def test_trusting_the_server_never_restores_a_leaked_password(kube, group, account, clause):
     leaked = login(kube, account)
     emergency = alter_user(group, leaked.user, clause)
-    done = follow(ways(kube, account)["server"])
+    follow(ways(kube, account)["server"])
     assert accepted_by(leaked) == 0 and accepted_by(login(kube, account)) == 3
     if account == "root":
         assert accepted_by(emergency) == 3
-        follow(done.next_command)
+        follow(advice.take_offered()[-1].command("tiphys"))
     assert accepted_by(leaked) == accepted_by(emergency) == 0 and accepted_by(login(kube, account)) == 3
 
 
@@ -304,6 +304,49 @@ def test_secret_keeps_the_old_password_while_a_member_lags(kube: Kube, group: li
     assert login(kube, "root").password == pending and accepted_by(old) == 3
 
 
+@pytest.mark.soak
+def test_member_that_missed_a_rotation_gets_the_passwords_when_it_rejoins(kube, group):
+    old = [login(kube, "root"), login(kube, "router")]
+    old.append(alter_user(group, old[0].user))
+    run(group[2], "STOP GROUP_REPLICATION")
+    try:
+        assert "demo-2 will keep the previous" in follow(ways(kube, "root")["server"]).summary
+        follow(advice.take_offered()[-1].command("tiphys"))
+        rotate("router")
+        assert [accepted_by(login(kube, account)) for account in ACCOUNTS] == [3, 2, 2]
+    finally:
+        group[2].join()
+    sync(group)
+    assert [accepted_by(login(kube, account)) for account in ACCOUNTS] == [3, 3, 3] and not any(map(accepted_by, old))
+
+
+def test_root_is_kept_if_it_is_the_only_login_for_an_absent_member(kube, group):
+    alter_user(group, login(kube, "operator").user)
+    kube.patch_cluster("demo", {"spec": {"instances": 4}})
+    with pytest.raises(Refused, match="would miss a new root password"):
+        rotate("root")
+    follow(ways(kube, "operator")["secret"])
+    assert "the new password is in" in " ".join(rotate("root").summary.split())
+
+
+def test_cluster_without_a_group_is_refused(kube, fast_clock):
+    for number in range(3):
+        kube.delete("pods", f"demo-{number}", grace_seconds=0)
+    with pytest.raises(Refused, match="only in a group with one primary"):
+        rotate("root")
+
+
+def test_rotation_gives_way_to_a_backup_lock_and_resumes(kube, monkeypatch):
+    monkeypatch.setattr(servers, "LOCK_SECONDS", 1)
+    old = login(kube, "root")
+    with session(THREE[0], SERVER_PORT, ROOT) as backup:
+        query(backup, "LOCK INSTANCE FOR BACKUP")
+        with pytest.raises(Temporary, match="blocks ALTER USER"):
+            rotate("root", "blocked")
+    rotate("root", "blocked")
+    assert login(kube, "root") != old and accepted_by(old) == accepted_by(login(kube, "root")) == 3
+
+
 def test_managed_secret_is_applied_but_never_written(kube: Kube) -> None:
     old = login(kube, "root")
     kube.annotate("secrets", "demo-secret", {"meta.helm.sh/release-name": "db"})
@@ -311,7 +354,7 @@ def test_managed_secret_is_applied_but_never_written(kube: Kube) -> None:
         rotate("operator,root")
     assert login(kube, "operator").password == FIRST
     edited = kube.patch("secrets", "demo-secret", {"data": {"rootPassword": "c2Vjb25k"}})
-    (apply,) = commands_in(refused.value)
+    apply = refused.value.advice[0].manual.splitlines()[1]
     assert ways(kube, "root") == {"secret": apply}
     assert "new" not in follow(apply).summary
     assert accepted_by(Credentials(old.user, "second")) == accepted_by(old) == 3
@@ -327,18 +370,29 @@ def test_shared_secret_changes_only_after_every_cluster_has_the_password(kube: K
     for number, address in enumerate(THREE):
         make_pod(kube, f"other-{number}", address, "mysqld", "mysql", f"node-{number}")
         kube.label("pods", f"other-{number}", {"mysql.oracle.com/cluster": "other"})
-    assert "also for other" in " ".join(rotate("root").summary.split())
+    assert advice.take_offered()[-1].parameters["cluster"] == "other"
+    rotate("root")
+    assert [(each.parameters["cluster"], each.risk) for each in advice.take_offered()] == [
+        ("demo", "downtime"),
+        ("other", "downtime"),
+    ]
     assert login(kube, "root") != old and accepted_by(old) == accepted_by(login(kube, "root")) == 3
 
 
 def test_unsafe_clusters_are_refused(kube: Kube, group: list[Server], monkeypatch: pytest.MonkeyPatch) -> None:
     before = kube.all("secrets")
     kube.patch_cluster("demo", {"spec": {"instances": 4}})
-    with pytest.raises(Refused, match="all members must be ONLINE"):
-        rotate("root")
+    with pytest.raises(Refused, match="demo-3 would miss a new operator password") as refused:
+        rotate("operator")
+    assert refused.value.advice[0].runbook == "repair-cluster"
     kube.patch_cluster("demo", {"spec": {"instances": 3, "router": {"instances": 1}}})
-    with pytest.raises(Refused, match="allow-outage=true"):
-        rotate("router")
+    with pytest.raises(Refused, match="allow-outage=true") as refused:
+        rotate("router,root")
+    [allowed] = refused.value.advice
+    assert (
+        allowed.risk == "downtime"
+        and "d'ba" in follow(allowed.command("tiphys").replace(" -p dry-run=false", ""), dry_run=True).summary
+    )
     with session(THREE[0], SERVER_PORT, ROOT) as connection:
         query(connection, "SET sql_log_bin = 0")
         query(connection, "DROP USER %s@%s", HOSTS[1])

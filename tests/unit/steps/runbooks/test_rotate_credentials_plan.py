@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.password_hash import hash_like
+from steps.cluster.resource import Cluster
 from steps.core.errors import BadParameters
 from steps.runbooks.rotate_credentials.plan import (
     Action,
@@ -16,6 +17,7 @@ from steps.runbooks.rotate_credentials.plan import (
     choose_action,
     parse_accounts,
     refusals,
+    remedies,
     scope,
 )
 from steps.runbooks.rotate_credentials.secret import AccountSecret, owner_of
@@ -35,13 +37,13 @@ def rotation(account: str, current: str, old: str = "", **secret: Any) -> Rotati
     ("facts", "action", "refusal"),
     [
         (rotation("root", "secret"), Action.GENERATE, ""),
-        (rotation("root", "secret", "old"), Action.GENERATE, "accounts=root -p discard-old=true"),
+        (rotation("root", "secret", "old"), Action.GENERATE, "still has an old password"),
         (rotation("root", "secret", "old", rotated_by="run"), Action.FINISH, ""),
         (rotation("root", "new", "secret", pending="new"), Action.RESUME, ""),
         (rotation("root", "secret", "old", pending="new"), Action.GENERATE, "still has an old password"),
         (rotation("root", "secret", owner="Helm"), Action.GENERATE, "Helm manages Secret s"),
         (rotation("root", "secret", immutable=True), Action.GENERATE, "is immutable"),
-        (rotation("root", "other", owner="Helm"), Action.UNDECIDED, "set that password at the Secret's source"),
+        (rotation("root", "other", owner="Helm"), Action.UNDECIDED, "disagree"),
         (rotation("root", "other", "secret"), Action.UNDECIDED, "disagree"),
         (rotation("root", "other", "secret", pending="new"), Action.UNDECIDED, "disagree"),
         (rotation("router", "new", "unknown", pending="new"), Action.UNDECIDED, "disagree"),
@@ -89,8 +91,12 @@ def test_finishing_does_not_overwrite_the_password_of_another_host():
 
 @pytest.mark.parametrize(("routers", "count"), [(1, 2), (2, 0)])
 def test_offered_commands_allow_the_outage_of_a_single_router(routers, count):
-    (reason,) = refusals(rotation("router", "other"), Action.UNDECIDED, "tiphys", routers)
-    assert reason.count("-p allow-outage=true`") == count
+    cluster = Cluster(
+        {"metadata": {"name": "demo", "namespace": "n"}, "spec": {"secretName": "s", "router": {"instances": routers}}}
+    )
+    ways = remedies(rotation("router", "other"), Action.UNDECIDED, cluster)
+    assert [(each.parameters["trust"], each.risk) for each in ways] == [("server", "downtime"), ("secret", "downtime")]
+    assert sum("allow-outage" in each.parameters for each in ways) == count
 
 
 def test_accounts_are_accepted_as_people_type_them() -> None:
