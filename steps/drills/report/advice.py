@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from steps.core import advice
 from steps.drills.report.timeline import Timeline
+
+_Command = Callable[..., str]
 
 DETECTION_SECONDS = 5.0
 """Group Replication marks a member UNREACHABLE after five seconds without a message. This is not configurable."""
@@ -36,6 +39,7 @@ class Advice:
         change: The command or setting to apply. Empty if there is none.
         gain_seconds: Expected reduction in write downtime. None if no reduction can be estimated for this drill.
         price: The trade-off of the change.
+        setting: The server setting that `change` applies, if nothing else is needed.
     """
 
     title: str
@@ -43,6 +47,13 @@ class Advice:
     change: str
     gain_seconds: float | None
     price: str
+    setting: str = ""
+
+    def next_step(self, cluster: str) -> advice.Advice:
+        reason = f"{self.title}. {self.price}"
+        if self.setting:
+            return advice.submit("set-config", reason, cluster=cluster, settings=self.setting)
+        return advice.manual(self.change.replace(": tiphys ", ":\ntiphys "), reason)
 
 
 def advise(
@@ -55,8 +66,12 @@ def advise(
     cluster: str,
     writable_at: float | None = None,
     outage: bool = False,
+    namespace: str = "",
 ) -> tuple[Advice, ...]:
     """Return recommendations, with the largest expected gain first.
+
+    Oracle's operator does not revert the recommended settings. When it adds a member, MySQL Shell copies the group's
+    expel timeout and consistency level to it (`query_group_wide_option_values`, 9.1.0), and leaves the others alone.
 
     Args:
         settings: Cluster settings by name (see :mod:`steps.drills.target`).
@@ -66,30 +81,26 @@ def advise(
         outage: Whether the fault removed quorum. Recovery then depends on the operator, so failover settings do not
             help.
     """
+
+    def command(runbook: str, **parameters: str) -> str:
+        return advice.Advice(reason="", runbook=runbook, parameters={"cluster": cluster, **parameters}).command(
+            namespace
+        )
+
     lengths = {phase.key: phase.length for phase in timeline.phases}
     items = [*_routing(lengths, settings), *_waiting(write_downtime, worst_client), *_redundancy(lengths)]
     if not outage:
         items += [
-            *_expulsion(lengths, settings, cluster),
-            *_planned(fault, write_downtime, cluster),
-            *_backlog(timeline, settings, writable_at, cluster),
+            *_expulsion(lengths, settings, command),
+            *_planned(fault, write_downtime, command),
+            *_backlog(timeline, settings, writable_at, command),
             *_connecting(timeline, writable_at),
-            *_isolation(settings, cluster),
+            *_isolation(settings, command),
         ]
     return tuple(sorted(items, key=lambda item: -(item.gain_seconds or 0.0)))
 
 
-def _setting(cluster: str, setting: str) -> str:
-    """Return the command that applies a setting to all current and future members.
-
-    Oracle's operator does not revert the recommended settings. When it adds a member, MySQL Shell copies the group's
-    expel timeout and consistency level to that member (`query_group_wide_option_values`, 9.1.0) and leaves the other
-    recommended settings unchanged.
-    """
-    return f"tiphys submit set-config -p cluster={cluster} -p settings={setting}"
-
-
-def _expulsion(lengths: Mapping[str, float], settings: Mapping[str, str], cluster: str) -> list[Advice]:
+def _expulsion(lengths: Mapping[str, float], settings: Mapping[str, str], command: _Command) -> list[Advice]:
     if "unreachable" not in lengths or "left" not in lengths:
         return []
     expel_seconds = lengths["left"]
@@ -114,7 +125,8 @@ def _expulsion(lengths: Mapping[str, float], settings: Mapping[str, str], cluste
                 f"After detecting the failure, the group waited {expel_seconds:.1f} s before it expelled the "
                 f"old primary. group_replication_member_expel_timeout is {timeout} s.{explanation}"
             ),
-            change=_setting(cluster, "group_replication_member_expel_timeout=0"),
+            setting=(setting := "group_replication_member_expel_timeout=0"),
+            change=command("set-config", settings=setting),
             gain_seconds=expel_seconds - MIN_EXPEL_SECONDS,
             price=(
                 f"A member that is unreachable for {DETECTION_SECONDS:.0f} s is expelled and must rejoin, even "
@@ -124,7 +136,7 @@ def _expulsion(lengths: Mapping[str, float], settings: Mapping[str, str], cluste
     ]
 
 
-def _planned(fault: str, write_downtime: float, cluster: str) -> list[Advice]:
+def _planned(fault: str, write_downtime: float, command: _Command) -> list[Advice]:
     if fault != "delete-pod" or write_downtime < 2 * SWITCHOVER_SECONDS:
         return []
     return [
@@ -134,14 +146,16 @@ def _planned(fault: str, write_downtime: float, cluster: str) -> list[Advice]:
                 f"The primary's pod was deleted, and writes stopped for {write_downtime:.1f} s. A planned "
                 f"switchover interrupts writes for about {SWITCHOVER_SECONDS} s."
             ),
-            change=f"Before maintenance, drains and upgrades: tiphys submit switch-primary -p cluster={cluster} --wait",
+            change=f"Before maintenance, drains and upgrades: {command('switch-primary')}",
             gain_seconds=write_downtime - SWITCHOVER_SECONDS,
             price="The procedure needs an extra step, and it does not help if a node fails unexpectedly.",
         )
     ]
 
 
-def _backlog(timeline: Timeline, settings: Mapping[str, str], writable_at: float | None, cluster: str) -> list[Advice]:
+def _backlog(
+    timeline: Timeline, settings: Mapping[str, str], writable_at: float | None, command: _Command
+) -> list[Advice]:
     """Report an applier backlog if the new primary was slow to become writable after its election.
 
     The new primary stays read-only until it has applied the backlog, regardless of `group_replication_consistency`.
@@ -153,7 +167,7 @@ def _backlog(timeline: Timeline, settings: Mapping[str, str], writable_at: float
     if delay < 1.0:
         return []
     workers = settings.get("replica_parallel_workers", "")
-    worker_command = _setting(cluster, f"replica_parallel_workers={2 * int(workers)}") if workers.isdigit() else ""
+    more = command("set-config", settings=f"replica_parallel_workers={2 * int(workers)}") if workers.isdigit() else ""
     return [
         Advice(
             title="Reduce the applier backlog on the secondaries",
@@ -162,7 +176,7 @@ def _backlog(timeline: Timeline, settings: Mapping[str, str], writable_at: float
                 f"its backlog (replica_parallel_workers is {workers or 'unknown'})."
             ),
             change="Split large transactions."
-            + (f" If CPU cores are idle: {worker_command}, then rolling-restart" if worker_command else ""),
+            + (f" If CPU cores are idle: {more}\n{command('rolling-restart')}" if more else ""),
             gain_seconds=delay,
             price="The application must commit more often. The group is not affected.",
         )
@@ -262,7 +276,7 @@ def _redundancy(lengths: Mapping[str, float]) -> list[Advice]:
     ]
 
 
-def _isolation(settings: Mapping[str, str], cluster: str) -> list[Advice]:
+def _isolation(settings: Mapping[str, str], command: _Command) -> list[Advice]:
     if settings.get("group_replication_unreachable_majority_timeout") != "0":
         return []
     return [
@@ -272,7 +286,8 @@ def _isolation(settings: Mapping[str, str], cluster: str) -> list[Advice]:
                 "group_replication_unreachable_majority_timeout is 0, so a primary that loses contact with "
                 "the majority blocks its clients' writes indefinitely instead of returning an error."
             ),
-            change=_setting(cluster, "group_replication_unreachable_majority_timeout=15"),
+            setting=(setting := "group_replication_unreachable_majority_timeout=15"),
+            change=command("set-config", settings=setting),
             gain_seconds=None,
             price="An isolated member rolls back its pending transactions and leaves the group.",
         )

@@ -78,7 +78,7 @@ def context(result: Result) -> dict[str, Any]:
 
 
 def tiles(result: Result) -> list[Tile]:
-    """Return the key figures shown at the top of the report."""
+    """Return the key figures shown at the top of the report, with the failed ones first."""
     m, v = result.measurement, result.verification
     budget, allowed = float(m.parameters["max_write_downtime_seconds"]), int(m.parameters["max_lost_writes"])
     over_budget, several_outages = result.writes.longest > budget, result.writes.total - result.writes.longest >= 1.0
@@ -128,12 +128,15 @@ def tiles(result: Result) -> list[Tile]:
     if redundancy.at is not None:
         note = f"until {m.expected} of {m.expected} members were ONLINE"
         figures.append(Tile("Full redundancy", seconds(redundancy.at - (m.injected_at or 0.0)), note))
+    elif redundancy.note == NEVER_LOST:
+        figures.append(Tile("Full redundancy", "kept", redundancy.note))
     else:
-        never_lost = redundancy.note == NEVER_LOST
-        figures.append(
-            Tile("Full redundancy", "kept" if never_lost else "not reached", redundancy.note if never_lost else "")
-        )
-    return figures
+        figures.append(Tile("Full redundancy", "not reached", ""))
+    if m.end == "timeout":
+        figures[-1] = Tile("Full redundancy", "not reached", m.end_reason.rpartition(": ")[2], "bad")
+    elif v and v.unchecked:
+        figures.append(Tile("Members not checked", str(len(v.unchecked)), "they may lack writes", "bad"))
+    return sorted(figures, key=lambda tile: tile.tone != "bad")
 
 
 def rows(result: Result) -> list[Row]:

@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from steps.core import advice
+from steps.core.report.reading import read_report
 from steps.drills.faults.evidence import new_primary_writable
 from steps.drills.faults.samples import GroupSnapshot
 from steps.drills.measurement import Measurement
@@ -75,6 +77,17 @@ class Result:
     def in_doubt(self) -> int:
         return len(self.measurement.writes(Outcome.IN_DOUBT))
 
+    @property
+    def next_steps(self) -> list[advice.Advice]:
+        """A health check if the cluster may not have recovered, then the recommendations."""
+        m, v, sentence = self.measurement, self.verification, self.verdict.sentence
+        found = [each.next_step(m.cluster) for each in self.advice]
+        if self.verdict.outcome == "PASS":
+            return found
+        if m.end != "recovered" or m.still_acting or v is None or v.lost or v.diverged or v.unchecked:
+            found.insert(0, advice.submit("check-cluster", sentence, cluster=m.cluster))
+        return [*found, read_report(m.run, m.namespace, sentence)]
+
 
 def evaluate(measurement: Measurement, verification: Verification | None) -> Result:
     """Evaluate a drill. The result depends only on the two arguments."""
@@ -122,6 +135,7 @@ def evaluate(measurement: Measurement, verification: Verification | None) -> Res
             cluster=measurement.cluster,
             writable_at=new_primary_writable(measurement.target, evidence),
             outage=measurement.target.outage,
+            namespace=measurement.namespace,
         ),
         write_latency=_latency(measurement.of_kind("write"), fault_at),
         read_latency=_latency(measurement.of_kind("read"), fault_at),
@@ -157,7 +171,7 @@ def to_json(result: Result) -> dict[str, Any]:
 
     The top-level keys are:
 
-    - ``schema``, ``verdict``, ``sentence``, ``reasons``, ``advice``.
+    - ``schema``, ``verdict``, ``sentence``, ``reasons``, ``advice``, ``next``.
     - ``run``, ``namespace``, ``cluster``, ``fault``, ``plan``, ``started_at``, ``new_primary``.
     - ``numbers``: durations in seconds and counts, or null if not measured.
     - ``timeline`` and ``phases``: times are seconds after the fault, or null if an event was not observed.
@@ -233,7 +247,8 @@ def to_json(result: Result) -> dict[str, Any]:
             }
             for slow in result.slow_writes
         ],
-        "advice": [vars(advice) for advice in result.advice],
+        "advice": [vars(each) for each in result.advice],
+        "next": [each.as_json() for each in result.next_steps],
         "parameters": m.parameters,
         "settings": m.settings,
         "versions": m.versions,

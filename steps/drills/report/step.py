@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from steps.clients.s3.bucket import Bucket
+from steps.core.advice import offer
 from steps.core.declare import artifact, input_file, parameter, step
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
@@ -64,13 +65,14 @@ def drill_report(keep_ledger: bool, measurement: Path, verification: Path | None
         verification = write_verification(measured, folder, keep_ledger=keep_ledger)
     result = evaluate(measured, verifications.load(verification))
     outputs = replace(write(result, folder), verification=verification)
-    _log_verdict(result)
+    _announce(result)
     if error := ERRORS.get(result.verdict.outcome):
         raise error(f"{result.verdict.outcome}: {' '.join(result.verdict.reasons)}", outputs=outputs)
     return outputs
 
 
-def _log_verdict(result: Result) -> None:
+def _announce(result: Result) -> None:
+    offer(*result.next_steps)
     verdict = result.verdict
     log("verdict-reached", verdict=verdict.outcome, sentence=verdict.sentence, reasons=verdict.reasons)
 
@@ -137,7 +139,7 @@ def late_report(bucket: Bucket, source: str, folder: Path) -> LateReportOutputs:
     verification = verifications.load(verification_file) if verification_file.exists() else None
     result = evaluate(measurements.load(folder / f"kept-{MEASUREMENT}"), verification)
     report = write(result, folder)
-    _log_verdict(result)
+    _announce(result)
     return LateReportOutputs(True, report.verdict, report.html, report.json, report.xml)
 
 

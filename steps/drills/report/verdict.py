@@ -29,7 +29,7 @@ class Verdict:
     """A verdict with its explanation.
 
     Attributes:
-        sentence: One-sentence summary of the result.
+        sentence: The headline. After a failure, it is the reason for the failure.
         reasons: Sentences that explain the verdict, followed by other notable facts.
     """
 
@@ -87,8 +87,15 @@ def judge(
         reasons.append(f"{counted_or_no(lost or 0, 'acknowledged write').capitalize()} lost, {allowed} allowed.")
         reasons.append("Every member is ONLINE again.")
     reasons += [app.sentence()] if app and measurement.injected_at is not None else []
-    reasons += _notes(writes, verification) + [sentence(period, measurement.injected_at or 0.0) for period in slow]
+    reasons += _notes(writes, verification)
+    if slow:
+        total = seconds(sum(period.length for period in slow))
+        text = sentence(max(slow, key=lambda period: (period.open, period.length)), measurement.injected_at or 0.0)
+        reasons.append(f"{text} In all, {len(slow)} slow periods lasted {total}." if len(slow) > 1 else text)
     summary = f"The members have diverged: {diverged}." if diverged else _sentence(outcome, measurement, writes, lost)
+    if outcome is Outcome.FAIL and failed:
+        reasons.sort(key=lambda reason: reason not in failed)
+        summary = summary if diverged else " ".join(failed)
     return Verdict(outcome, summary, tuple(reasons))
 
 

@@ -10,10 +10,12 @@ from pathlib import Path
 
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
+from steps.core import advice
 from steps.core.declare import artifact, parameter, step
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
+from steps.core.report.reading import read_report
 from steps.core.report.verdict import ERRORS, Outcome
 from steps.drills.report.step import LateReportOutputs, read_verdict
 from steps.runbooks.game_day import drill_runs, history, junit, page, state
@@ -109,6 +111,11 @@ def make(
         sentence=result.sentence,
         reasons=list(result.reasons),
     )
+    if result.outcome is not Outcome.PASS:
+        check = advice.submit("check-cluster", result.sentence, cluster=day_state.cluster)
+        advice.offer(check, read_report(day_state.game_day, day_state.namespace, "The game day did not pass."))
+    for drill in result.drills:
+        advice.offer(*advice.loads(json.dumps((drill.report or {}).get("next", []))))
     passed = sum(drill.verdict == Outcome.PASS for drill in result.drills)
     outputs = GameDayReportOutputs(
         verdict=result.outcome.value,

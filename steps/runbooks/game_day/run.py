@@ -292,7 +292,9 @@ class GameDay:
 def _activity(workflow: Object) -> str:
     """Describe what a drill's Workflow is currently doing, for the log."""
     if suspended_nodes(workflow):
-        return f"waiting for approval: tiphys resume {workflow['metadata']['name']} -p approve=YES|NO"
+        return "waiting for approval: tiphys resume {name} -p approve=YES|NO -n {namespace}".format(
+            **workflow["metadata"]
+        )
     if steps := running_steps(workflow):
         return ", ".join(steps)
     message = lock_wait_message(workflow) or str((workflow.get("status") or {}).get("message") or "")

@@ -14,15 +14,18 @@ from steps.drills import measurement as files
 from steps.drills.measurement import Measurement
 from steps.drills.report.advice import advise
 from steps.drills.report.junit import to_xml
-from steps.drills.report.page import render
+from steps.drills.report.page import render, tiles
 from steps.drills.report.result import Result, evaluate, to_json
+from steps.drills.report.slowness import DegradedPeriod
 from steps.drills.report.step import write
 from steps.drills.report.timeline import Moment, Timeline, phases
+from steps.drills.report.verdict import judge
 from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.clock import Stall
 from steps.drills.workload.verification import LedgerCopy, Verification, compare, load, save
 from steps.drills.workload.write_clients import ClientRecord
 from steps.runbooks.set_config.settings import forbidden, parse
+from tests.help.advice import parse_command
 from tests.help.drills import story
 from tests.help.drills.story import measurement, verified
 
@@ -195,7 +198,7 @@ def test_advice_names_the_setting_its_gain_and_its_cost() -> None:
     advice = result().advice
     expel = advice[0]
     assert expel.change == (
-        "tiphys submit set-config -p cluster=demo -p settings=group_replication_member_expel_timeout=0"
+        "tiphys submit set-config -n tiphys -p cluster=demo -p settings=group_replication_member_expel_timeout=0 --wait"
     )
     assert "expelled at the group's first check" in expel.finding and "15 s" not in expel.finding
     assert expel.gain_seconds == pytest.approx(4.0, abs=0.2) and expel.price
@@ -394,3 +397,28 @@ def test_worst_client_is_reported_separately() -> None:
     found = evaluate(m, verified(m))
     assert found.worst_client > found.writes.longest + 3
     assert any(item.title == "Set short client timeouts" for item in found.advice)
+
+
+def test_failed_drill_leads_with_its_reason():
+    found = result(measurement(end="timeout", end_reason="the group did not recover within 300 s: 2/3 ONLINE"))
+    assert found.verdict.sentence == found.verdict.reasons[0] and "not restored in time" in found.verdict.sentence
+    first = tiles(found)[0]
+    assert (first.label, first.note, first.tone) == ("Full redundancy", "2/3 ONLINE", "bad")
+    assert [each.runbook for each in found.next_steps][:2] == ["check-cluster", "set-config"]
+    assert "budget is" in result(measurement(parameters=budget(5.0))).verdict.sentence
+    assert "check-cluster" not in [each.runbook for each in result().next_steps]
+
+
+def test_slow_periods_take_one_line():
+    found, slow = result(), [DegradedPeriod(at, at + 2, 0.2, 0.005) for at in range(20, 75, 5)]
+    reasons = judge(found.measurement, found.writes, found.verification, slow).reasons
+    [line] = [reason for reason in reasons if "slow" in reason]
+    assert "11 slow periods lasted 22.0 s" in line
+
+
+def test_runbooks_accept_the_recommended_commands():
+    found = result()
+    settings = {**found.measurement.settings, "replica_parallel_workers": "4"}
+    items = advise("delete-pod", found.timeline, settings, 9, 9, cluster="demo", namespace="n", writable_at=99)
+    commands = [command for item in items for command in re.findall("tiphys submit .*", item.change)]
+    assert {parse_command(each)[1].runbook for each in commands} == {"set-config", "switch-primary", "rolling-restart"}
