@@ -16,9 +16,10 @@ Reverses the row changes of the transactions in `gtid` while clients keep writin
 primary's own binlogs. It is a dry run unless `dry-run` is false. The report shows the rows per table, sample values and
 conflicts. Only cascades that were not logged, as on MySQL 8.4, need a backup, from which a scratch server derives them.
 
-A row that has changed again since is a conflict, and is never overwritten. With `level=column`, later changes to other
-columns are kept instead. The run refuses DDL, incomplete row images, and tables that were altered since, except for new
-columns, indexes and partitions. Use `recover-table` for those. A production cluster needs an approval.
+A row that has changed again since is a conflict, and is not overwritten. With `level=column`, later changes to other
+columns are kept instead. The report lists those rows, because a later write of the mistake's value cannot be detected.
+The run refuses DDL, incomplete row images, and tables that were altered since, except for new columns, indexes and
+partitions. Use `recover-table` for those. A production cluster needs an approval.
 """
 
 

@@ -168,6 +168,8 @@ class Applier:
         except mysql.connector.Error as error:
             # The COMMIT may have succeeded. The next attempt looks for the batch in the binary log to find out.
             raise Temporary(f"The commit of a batch was not confirmed (error {error.errno}).") from None
+        sql = "UPDATE changes SET updated_later = IFNULL(updated_later, 1) WHERE id = ?"
+        self._store.db.executemany(sql, [(number,) for number in self._drifted])
         self._batches += 1
         return True
 

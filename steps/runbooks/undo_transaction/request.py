@@ -18,7 +18,9 @@ if TYPE_CHECKING:
     from steps.backups.loading.rows import Target
     from steps.clients.s3.bucket import Bucket
 
+MAX_BATCH_ROWS = 100_000
 CONFLICTS_FILE = "report-conflicts.csv"
+UPDATED_FILE = "report-updated-later.csv"
 BATCH_ROWS, ROWS_PER_SECOND = 5000, 50_000
 MISSING_CASCADES = "missing-cascades"
 """Value of `accept` with which the undo restores only the logged rows."""

@@ -37,7 +37,8 @@ class TableResult:
     """The numbers of rows to insert, update and delete in one table.
 
     `undone` is the number of rows that the current attempt has changed and committed. `update_conflicts` is the number
-    of conflicts in rows that the transactions updated.
+    of conflicts in rows that the transactions updated. `updated_later` counts the rows that `level=column` restores
+    although another transaction has updated them.
     """
 
     name: str
@@ -49,6 +50,8 @@ class TableResult:
     samples: list[Sample] = field(default_factory=list)
     conflict_samples: list[Sample] = field(default_factory=list)
     update_conflicts: int = 0
+    updated_later: int = 0
+    updated_later_samples: list[Sample] = field(default_factory=list)
 
     @property
     def planned(self) -> int:
@@ -75,6 +78,7 @@ class Result:
         avoidable: The number of conflicts that `level=column` would avoid, or None if they were not counted.
         deferred: Whether the preflight left the planning to the undo step.
         missing_cascades: The child tables whose cascaded changes are not undone, as the user has accepted.
+        lifted_by: The option that would lift the refusal, with its value.
     """
 
     cluster: str
@@ -91,6 +95,16 @@ class Result:
     avoidable: int | None = None
     deferred: bool = False
     missing_cascades: list[str] = field(default_factory=list)
+    lifted_by: dict[str, object] = field(default_factory=dict)
+
+    @property
+    def overwrite_warning(self) -> str:
+        rows = sum(table.updated_later for table in self.tables)
+        text = (
+            f"The report lists {counted(rows, 'row')} with a later update. If such an update wrote the mistake's value "
+            "on purpose, the undo overwrites it."
+        )
+        return text if rows else ""
 
     @property
     def planned(self) -> int:
@@ -116,7 +130,7 @@ class Result:
     def remarks(self) -> list[str]:
         """The notes, and the effect that `level=column` would have."""
         if self.avoidable is None:
-            return self.notes
+            return list(filter(None, [*self.notes, self.overwrite_warning]))
         return [*self.notes, f"level=column would avoid {self.avoidable:,} of {counted(self.conflicts, 'conflict')}."]
 
     @property

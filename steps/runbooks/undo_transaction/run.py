@@ -29,7 +29,14 @@ from steps.runbooks.undo_transaction.checks import Checks, Related
 from steps.runbooks.undo_transaction.derivation import Derivation
 from steps.runbooks.undo_transaction.images import EventWriter
 from steps.runbooks.undo_transaction.ordering import order
-from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, MISSING_CASCADES, LiveCluster, Request
+from steps.runbooks.undo_transaction.request import (
+    CONFLICTS_FILE,
+    MAX_BATCH_ROWS,
+    MISSING_CASCADES,
+    UPDATED_FILE,
+    LiveCluster,
+    Request,
+)
 from steps.runbooks.undo_transaction.result import Result, Verdict
 from steps.runbooks.undo_transaction.scan import Scan, cannot_undo
 from steps.runbooks.undo_transaction.selection import TableSelection
@@ -117,7 +124,8 @@ class _Attempt:
         return self._result
 
     def run(self) -> Result:
-        self._conflicts.write_text(",".join(samples.CONFLICT_FIELDS) + "\n")
+        for path in (self._conflicts, self._conflicts.with_name(UPDATED_FILE)):
+            path.write_text(",".join(samples.CONFLICT_FIELDS) + "\n")
         try:
             self._run_on_primary()
             while self._to_derive:
@@ -164,6 +172,7 @@ class _Attempt:
                 "is older than MySQL 9.6 or uses innodb_native_foreign_keys. Deriving them needs a backup and the "
                 f"binlogs since, but {error}"
             )
+            self._result.lifted_by = {"accept": MISSING_CASCADES}
             advice = f"To restore only the logged rows, set accept={MISSING_CASCADES}"
             raise Refused.because([f"{problem}. {advice}"]) from None
 
@@ -222,6 +231,7 @@ class _Attempt:
             problem = f"{counted(result.conflicts, 'row')} cannot be restored without {harm}"
             if orphans and self._store.value("SELECT 1 FROM changes WHERE touched IS NOT NULL"):
                 problem += " or overwriting later changes"
+            result.lifted_by = {"on_conflict": "skip"}
             raise Refused.because([f"{problem}. See the report, and set on-conflict=skip to undo the other rows"])
         if not (result.planned or result.conflicts or result.undone):
             result.verdict = Verdict.NOTHING_TO_DO
@@ -280,6 +290,7 @@ class _Attempt:
         self._check_tables_left_out()
         self._check_added_columns()
         self._check_rekeyed()
+        self._list_updated_later()
 
     def _check_rekeyed(self) -> None:
         """Refuse what would need to know which derived delete and insert belong to the same row."""
@@ -322,6 +333,11 @@ class _Attempt:
         samples.list_conflicts(self._server, self._store, self._stagings, self._tables, self._conflicts)
         self._result.tables = [table for table in self._tables if table.planned or table.conflicts]
 
+    def _list_updated_later(self) -> None:
+        path = self._conflicts.with_name(UPDATED_FILE)
+        for staging, table in zip(self._stagings, self._tables, strict=True) if self._request.by_column else ():
+            samples.list_updated_later(self._server, self._store, staging, table, path)
+
     def _check_row_sizes(self) -> None:
         size, number = self._store.db.execute(f"SELECT MAX({SIZE}), tbl FROM changes").fetchone()
         if size:
@@ -336,6 +352,7 @@ class _Attempt:
         for rows, size, number in self._store.db.execute(cycles):
             subject = f"a group of {rows:,} rows in {self._store.tables[number].name} that depend on each other"
             if rows > self._request.batch_rows:
+                self._result.lifted_by = {"batch_rows": rows} if rows <= MAX_BATCH_ROWS else {}
                 advice = f"Set batch-rows={rows} if clients can wait for that batch, or use recover-table"
                 raise Refused.because([f"{subject} must be undone in one batch. {advice}"])
             self._check_transaction(subject, logged_bytes(size, rows, in_cycle=True))
@@ -374,3 +391,4 @@ class _Attempt:
                     self._list_conflicts()
             else:
                 bar.finish()
+                self._list_updated_later()

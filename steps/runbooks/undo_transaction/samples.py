@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import csv
 import json
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from pathlib import Path
 
@@ -46,14 +46,30 @@ def list_conflicts(
             result.conflicts, result.update_conflicts, result.conflict_samples = 0, 0, []
             conflicts = store.changes(f"tbl = {staging.table.number} AND conflict IS NOT NULL", LOGGED_COLUMNS)
             for chunk in chunks(conflicts):
-                for start in range(0, len(chunk), _CSV_ROWS):
-                    for row in _samples(server, store, staging, chunk[start : start + _CSV_ROWS], CSV_CHARACTERS + 1):
-                        cells = [result.name, row.key, row.conflict, *map(_json, (row.before, row.after, row.live))]
-                        writer.writerow(map(_as_text, cells))
+                writer.writerows(_csv_rows(server, store, staging, chunk))
                 result.conflicts += len(chunk)
                 result.update_conflicts += sum(bool(change.old and change.new) for change in chunk)
                 first = chunk[: CONFLICT_SAMPLES - len(result.conflict_samples)]
                 result.conflict_samples += _samples(server, store, staging, first, SHOWN_CHARACTERS)
+
+
+def list_updated_later(server: Server, store: Store, staging: Staging, result: TableResult, path: Path) -> None:
+    """Append the rows that are restored although they were updated later, unless they are already listed."""
+    unlisted = f"tbl = {staging.table.number} AND updated_later AND conflict IS NULL"
+    with path.open("a", newline="", encoding="utf-8") as file:
+        for chunk in chunks(store.changes(unlisted, LOGGED_COLUMNS)):
+            csv.writer(file).writerows(_csv_rows(server, store, staging, chunk))
+            result.updated_later += len(chunk)
+            first = chunk[: CONFLICT_SAMPLES - len(result.updated_later_samples)]
+            result.updated_later_samples += _samples(server, store, staging, first, SHOWN_CHARACTERS)
+    store.db.execute(f"UPDATE changes SET updated_later = 0 WHERE {unlisted}")
+
+
+def _csv_rows(server: Server, store: Store, staging: Staging, changes: Sequence[Change]) -> Iterator[Iterator[str]]:
+    for start in range(0, len(changes), _CSV_ROWS):
+        for row in _samples(server, store, staging, changes[start : start + _CSV_ROWS], CSV_CHARACTERS + 1):
+            values = map(_json, (row.before, row.after, row.live))
+            yield map(_as_text, [str(staging.table.name), row.key, row.conflict, *values])
 
 
 def _json(values: Values | None) -> str:

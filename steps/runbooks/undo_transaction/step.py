@@ -7,8 +7,9 @@ itself: it plans under that lock, in the MySQL session that applies the plan, an
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import click
@@ -21,22 +22,26 @@ from steps.cluster.cluster_set import require_writable
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import journal
 from steps.cluster.locks.hold import hold_lock, lock_refusals
-from steps.cluster.options import RunOptions, accepted_findings, finding_names
+from steps.cluster.options import RunOptions, accepted_findings, finding_names, resubmit
 from steps.cluster.policy import approved_plan
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.policy.production import is_production
 from steps.cluster.resource import Cluster
 from steps.cluster.topology import read_topology
+from steps.core.advice import Advice, Risk, manual, offer
 from steps.core.declare import artifact, option_field, parameter, step
 from steps.core.errors import Incomplete, Refused, Temporary
 from steps.core.outputs import outputs_folder, report_unchanged
 from steps.core.parameters import Text
+from steps.core.report.reading import read_report
 from steps.core.termination import stop_on_sigterm
 from steps.runbooks.undo_transaction.request import (
     BATCH_ROWS,
     CONFLICTS_FILE,
+    MAX_BATCH_ROWS,
     MISSING_CASCADES,
     ROWS_PER_SECOND,
+    UPDATED_FILE,
     LiveCluster,
     Request,
 )
@@ -51,6 +56,11 @@ MAX_GTIDS_LENGTH = 10_000
 
 Argo stores several copies of each output in the Workflow object, which is limited to 1 MiB.
 """
+_CONCESSIONS = {
+    "on_conflict": "Undo the rows without a conflict. The others keep their live values.",
+    "accept": "Restore only the logged rows. The child rows that a cascade deleted or changed stay as they are.",
+    "batch_rows": "Undo the rows that depend on each other in one batch. Clients wait for its locks.",
+}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -68,7 +78,7 @@ class _Transactions(RunOptions):
         help="Maximum number of rows to change per second, or 0 for no limit.",
     )
     batch_rows: int = option_field(
-        type=click.IntRange(1, 100_000),
+        type=click.IntRange(1, MAX_BATCH_ROWS),
         default=BATCH_ROWS,
         help="Maximum number of rows per transaction. Batches are smaller if they would take longer than 0.2 s.",
     )
@@ -143,6 +153,9 @@ class UndoOutputs:
     html: Path | None = artifact("HTML report, with sample values.", "report.html")
     json: Path | None = artifact("JSON report.", "report.json")
     csv: Path | None = artifact("Key, reason and values of every conflict.", CONFLICTS_FILE)
+    updated_later: Path | None = field(
+        default=None, kw_only=True, metadata=artifact("Restored rows that had a later update.", UPDATED_FILE).metadata
+    )
 
 
 @dataclass(frozen=True)
@@ -172,7 +185,9 @@ def undo_preflight(options: UndoPreflightOptions) -> UndoPreflightOutputs:
     if needs_approval:
         advice.append(approved_plan.request(result.scope, "the number of rows"))
     elif planned and options.dry_run:
-        advice.append("Nothing was changed. To undo, submit the same command with -p dry-run=false.")
+        advice.append("Nothing was changed.")
+    if not go:
+        offer(*_next_steps(result, options))
     outputs = _conclude(result, options.namespace, advice)
     return UndoPreflightOutputs(**vars(outputs), go=go, needs_approval=needs_approval)
 
@@ -185,7 +200,9 @@ def undo_transaction(options: UndoOptions) -> UndoOutputs:
     try:
         with hold_lock(kube, options.cluster, options.workflow, NAME, expires_after=LOCK_SECONDS) as held:
             request = replace(request, apply=True, resumed=held.resumed)
-            return _conclude(_undo(kube, kube.cluster(options.cluster), request), options.namespace, [])
+            result = _undo(kube, kube.cluster(options.cluster), request)
+            offer(*_next_steps(result, options))
+            return _conclude(result, options.namespace, [])
     except Refused:
         # The exit handler is still needed for the work tables of a killed pod, or for a lock that was not released.
         if not request.resumed and journal.find(kube, options.workflow) is None:
@@ -222,12 +239,39 @@ def _undo(kube: Kube, resource: Cluster, request: Request) -> Result:
         return undo(cluster, request, outputs_folder())
 
 
+def _next_steps(result: Result, options: UndoOptions) -> Iterator[Advice]:
+    warning = result.overwrite_warning
+
+    def again(reason: str, **changes: object) -> Advice:
+        risk = Risk.DATA_LOSS if warning and "dry_run" not in changes else Risk.NONE
+        run = resubmit(NAME, options, f"{reason} {warning}".strip(), risk, **changes)
+        if len(options.gtid) <= MAX_GTIDS_LENGTH:
+            return run
+        command = replace(run, parameters={**run.parameters, "gtid": "GTIDS"}).command(options.namespace)
+        return manual(f"Run this with the same GTID set:\n{command}", run.reason, risk)
+
+    if result.avoidable:
+        skip = "skip" if result.avoidable < result.conflicts else None
+        yield again(f"{result.remarks[-1]} Preview it.", level="column", on_conflict=skip, dry_run=True)
+    if result.verdict == Verdict.PLANNED:
+        yield again(result.sentence)
+    elif result.lifted_by:
+        yield again(" ".join(_CONCESSIONS[name] for name in result.lifted_by), **result.lifted_by)
+    elif result.verdict == Verdict.INCOMPLETE and result.problem and not result.uncounted:
+        yield again("The undo stopped early. See what remains.", dry_run=True)
+    if warning or result.conflicts:
+        yield read_report(
+            options.workflow, options.namespace, warning or "The rows with a conflict must be corrected with SQL."
+        )
+
+
 def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
     """Write the reports and return the outputs. Raise an error instead if the undo was refused or is incomplete."""
     from steps.runbooks.undo_transaction.report import write_reports
 
     html, data = write_reports(result, namespace, outputs_folder())
     (conflicts := outputs_folder() / CONFLICTS_FILE).touch()
+    (updated := outputs_folder() / UPDATED_FILE).touch()
     folder = os.environ.get("TIPHYS_ARTIFACT_FOLDER")
     undo_gtids = str(result.undo_gtids)
     if len(undo_gtids) > MAX_GTIDS_LENGTH:
@@ -243,6 +287,7 @@ def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
         html=html,
         json=data,
         csv=conflicts,
+        updated_later=updated,
     )
     if folder and not os.environ.get("S3_BUCKET"):
         outputs = _without_reports(outputs)
@@ -264,7 +309,7 @@ def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
 
 def _without_reports(outputs: UndoOutputs) -> UndoOutputs:
     """Delete the report files. Argo fails a step whose artifacts it cannot upload, but it ignores missing files."""
-    for path in filter(None, (outputs.html, outputs.json, outputs.csv)):
+    for path in filter(None, (outputs.html, outputs.json, outputs.csv, outputs.updated_later)):
         path.unlink()
     summary = f"{outputs.summary}\n  No report was saved, because S3 is not configured. See docs/s3.md."
-    return replace(outputs, summary=summary, report="", html=None, json=None, csv=None)
+    return replace(outputs, summary=summary, report="", html=None, json=None, csv=None, updated_later=None)

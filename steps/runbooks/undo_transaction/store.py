@@ -27,11 +27,12 @@ _FILTER_SIZE = 1 << 23
 
 # `touched` names the first unrelated change to the row. If a transaction to undo changed the row again after that,
 # `overwritten` has the image that it replaced, or the image that it inserted.
+# `updated_later` is 1 if `level=column` keeps a later update of the row, and 0 once the report lists the row.
 _SCHEMA = """
 CREATE TABLE changes (
     id INTEGER PRIMARY KEY, tbl INT, old_key BLOB, key BLOB, old BLOB, new BLOB, patch BLOB,
     touched TEXT, overwritten BLOB, conflict TEXT, level INT DEFAULT 0, cycle INT DEFAULT 0,
-    logged_old BLOB, logged_new BLOB
+    logged_old BLOB, logged_new BLOB, updated_later INT
 );
 CREATE INDEX by_key ON changes (tbl, key);
 CREATE INDEX moved ON changes (tbl, old_key) WHERE old_key != key;
@@ -241,7 +242,7 @@ class Store:
             return False
         self.db.execute(
             "UPDATE changes SET logged_old = IFNULL(logged_old, old), logged_new = IFNULL(logged_new, new),"
-            " old = ?, new = ? WHERE id = ?",
+            " updated_later = 1, old = ?, new = ? WHERE id = ?",
             (old, after, found[0]),
         )
         return True

@@ -21,7 +21,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import Temporary
 from steps.core.timestamps import require_time
-from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, LiveCluster, Request, Scratch
+from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, UPDATED_FILE, LiveCluster, Request, Scratch
 from steps.runbooks.undo_transaction.run import undo
 from tests.help import PROJECT
 from tests.help.backups.binlogs import sql
@@ -89,6 +89,8 @@ def run_undo(source, gtids, *, apply=True, workflow=None, scratch=None, **option
         result = undo(cluster, Request(gtids, workflow or uuid.uuid4().hex, apply, **options), Path(folder))
         with (Path(folder) / CONFLICTS_FILE).open(newline="") as file:
             result.lines = list(csv.DictReader(file))
+        with (Path(folder) / UPDATED_FILE).open(newline="") as file:
+            result.updated_keys = [line["key"] for line in csv.DictReader(file)]
         result.listed = {(line["table"], line["key"]): line["conflict"] for line in result.lines}
     return result
 

@@ -9,9 +9,10 @@ metadata:
       primary's own binlogs. It is a dry run unless `dry-run` is false. The report shows the rows per table, sample values and
       conflicts. Only cascades that were not logged, as on MySQL 8.4, need a backup, from which a scratch server derives them.
 
-      A row that has changed again since is a conflict, and is never overwritten. With `level=column`, later changes to other
-      columns are kept instead. The run refuses DDL, incomplete row images, and tables that were altered since, except for new
-      columns, indexes and partitions. Use `recover-table` for those. A production cluster needs an approval.
+      A row that has changed again since is a conflict, and is not overwritten. With `level=column`, later changes to other
+      columns are kept instead. The report lists those rows, because a later write of the mistake's value cannot be detected.
+      The run refuses DDL, incomplete row images, and tables that were altered since, except for new columns, indexes and
+      partitions. Use `recover-table` for those. A production cluster needs an approval.
     workflows.argoproj.io/description: Reverses a wrong DELETE, UPDATE or INSERT.
     workflows.argoproj.io/title: Undo transactions
   labels:
@@ -316,6 +317,13 @@ spec:
             path: /tmp/outputs/report-conflicts.csv
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report-conflicts.csv'
+          - name: report-updated-later-csv
+            archive:
+              none: {}
+            optional: true
+            path: /tmp/outputs/report-updated-later.csv
+            s3:
+              key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report-updated-later.csv'
         parameters:
           - name: verdict
             description: planned, undone, nothing-to-do, incomplete or refused.
@@ -610,6 +618,13 @@ spec:
             path: /tmp/outputs/report-conflicts.csv
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report-conflicts.csv'
+          - name: report-updated-later-csv
+            archive:
+              none: {}
+            optional: true
+            path: /tmp/outputs/report-updated-later.csv
+            s3:
+              key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report-updated-later.csv'
         parameters:
           - name: verdict
             description: planned, undone, nothing-to-do, incomplete or refused.

@@ -35,6 +35,7 @@ def test_column_level_keeps_later_changes_to_other_columns(source):
     assert (plan.verdict, plan.summary()[-1]) == ("refused", "level=column would avoid 2 of 3 conflicts.")
     result = run_undo(source, gtids, by_column=True, skip_conflicts=True)
     assert (result.verdict, list(result.listed)) == ("incomplete", [("app.t", "id=3")])
+    assert result.updated_keys == ["id=1", "id=2"] and "2 rows with a later update" in result.summary()[-1]
     expected = [(1, 10, 1, 200), (2, 20, 1, 200), (3, 0, 0, 200), (4, 40, 0, None)]
     assert rows(source, "id, price, seen, UNIX_TIMESTAMP(at)") == expected
     commit(source, "UPDATE t SET seen = 7")
@@ -65,7 +66,8 @@ def test_change_during_a_column_level_undo_is_kept(source, column, verdict, row)
             commit(source, "SET timestamp = 200", f"UPDATE t SET {column} = 9 WHERE id = 2")
         return ""
 
-    assert run_undo(source, gtids, by_column=True, batch_rows=1, should_stop=interfere).verdict == verdict
+    result = run_undo(source, gtids, by_column=True, batch_rows=1, should_stop=interfere)
+    assert (result.verdict, result.updated_keys) == (verdict, ["id=2"] if column == "seen" else [])
     assert rows(source, "price, seen, UNIX_TIMESTAMP(at)")[1] == row
 
 

@@ -8,7 +8,7 @@ import pytest
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.compat.undo_transaction import scope_options, undo_options
 from steps.runbooks.undo_transaction.result import Result, Verdict
-from steps.runbooks.undo_transaction.step import GTIDS, _conclude, undo_transaction
+from steps.runbooks.undo_transaction.step import GTIDS, UndoOptions, _conclude, _next_steps, undo_transaction
 
 GROUP = "3e11fa47-71ca-11e1-9e33-c80aa9429562"
 
@@ -49,3 +49,15 @@ def test_released_decorators_declare_the_options_of_the_step():
     command = click.command("undo")(undo_options(scope_options(lambda **_: None)))
     # A released function has no parameter for an option that was added later.
     assert [*(each.name for each in command.params), "accept"] == [each.name for each in undo_transaction.params]
+
+
+@pytest.mark.parametrize("lifted_by", [{"accept": "missing-cascades"}, {"batch_rows": 5000}])
+def test_advice_keeps_the_options_but_not_a_long_gtid_set(lifted_by):
+    def advised(gtid):
+        options = UndoOptions(namespace="n", cluster="demo", workflow="w", gtid=gtid, rows_per_second=0)
+        return next(_next_steps(Result("demo", GtidSet(), Verdict.REFUSED, lifted_by=lifted_by), options))
+
+    expected = {"cluster": "demo", "gtid": f"{GROUP}:1", "rows-per-second": "0", "dry-run": "false"}
+    expected |= {name.replace("_", "-"): str(value) for name, value in lifted_by.items()}
+    assert advised(f"{GROUP}:1").parameters == expected
+    assert "-p gtid=GTIDS " in advised(conclude(2000)[0]).manual
