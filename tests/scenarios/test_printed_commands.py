@@ -1,16 +1,21 @@
-"""Tests that paste every command that `tiphys binlogs` prints into a shell, on the local platform."""
+"""Tests that paste printed commands into a shell and follow the output `next`, on the local platform."""
 
 import os
 import re
 import subprocess
-from datetime import UTC, datetime
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 
+from steps.backups.status.backups import backup_status, judge_backups
 from steps.clients.mysql.connection import query
+from steps.drills.report.result import evaluate
+from tests.help.drills import story
 from tests.scenarios.platform_run import TIPHYS, wait_for
 from tests.scenarios.shop_writers import Shop, connect
+from tiphys.fleet.runs import health_of
 
 CLUSTER = "pasted"
 PRICES = "SELECT SUM(price), SUM(views) FROM shop.`价 格`"
@@ -43,6 +48,54 @@ def connection(platform):
             yield connection
     finally:
         platform.kube.delete("innodbclusters", CLUSTER)
+
+
+def follow(platform, entry):
+    done = platform.follow(entry)
+    assert done.phase == "Succeeded", platform.logs(done)
+    return done
+
+
+def test_advice_about_backups_runs(platform, connection):
+    paste(platform, paste(platform, f"tiphys backups list -c {CLUSTER}").partition("Create one: ")[2])
+    verify = re.search("never: (.*)", paste(platform, f"tiphys backups show latest -c {CLUSTER}"))[1]
+    paste(platform, f"{verify} -p mode=objects")
+    month, resource = timedelta(days=30), platform.kube.cluster(CLUSTER)
+    stale, unverified = judge_backups(replace(backup_status(resource, ""), backups=True, age=month, newest=month))
+    follow(platform, stale.advice[0].as_json())
+    assert follow(platform, unverified.advice[0].as_json()).next == []
+    paste(platform, health_of(resource, [], datetime.now(UTC))[1].split("`")[1] + " -p fail-on=never")
+
+
+def test_advice_of_a_drill_runs(platform, connection):
+    measured = story.measurement(cluster=CLUSTER)
+    for each in evaluate(measured, story.verified(measured)).next_steps:
+        if each.runbook:
+            follow(platform, each.as_json())
+    settings = "SELECT @@group_replication_member_expel_timeout, @@group_replication_unreachable_majority_timeout"
+    assert query(connection, settings) == [(0, 15)]
+
+
+def test_advice_of_an_import_and_an_undo_runs(platform, connection, tmp_path):
+    dump = tmp_path / "orders.sql"
+    dump.write_text(
+        "CREATE DATABASE c;\nUSE c;\nCREATE TABLE orders (id INT PRIMARY KEY, status TEXT, refund INT);\n"
+        "INSERT INTO orders VALUES (1,'paid',0),(2,'paid',0);\n"
+    )
+    paste(platform, f"tiphys import {dump} -c {CLUSTER} --dry-run")
+    runs = platform.kube.all("workflows", "tiphys.dev/template=import-sql")
+    newest = max((each["metadata"] for each in runs), key=lambda metadata: metadata["creationTimestamp"])
+    follow(platform, platform.ended(newest["name"]).next[0])
+    query(connection, "UPDATE c.orders SET status = 'cancelled'")
+    gtid = paste(platform, f"tiphys binlogs list -c {CLUSTER} --table c.orders --kind update --gtids").strip()
+    query(connection, "UPDATE c.orders SET status = 'cancelled', refund = 50 WHERE id = 2")
+    by_column, skip, _ = platform.run("undo-transaction", cluster=CLUSTER, gtid=gtid).next
+    assert platform.follow(skip).outputs["rows"] == "1"
+    review, undo = follow(platform, by_column).next
+    paste(platform, f"cd {tmp_path} && {review['manual'].splitlines()[1]}")
+    assert "id=2" in next(tmp_path.rglob("report-updated-later.csv")).read_text()
+    assert "that were updated later" in next(tmp_path.rglob("report.html")).read_text()
+    assert undo["risk"] == "data-loss" and follow(platform, undo).outputs["rows"] == "1"
 
 
 @pytest.mark.parametrize("count", [300, 12_000])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -11,6 +12,7 @@ from rich.cells import cell_len
 
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
+from steps.clients.mysql.tokens import Name
 from steps.core.report.text import WIDTH
 from tiphys.binlogs.filters import ROW_KINDS
 from tiphys.binlogs.summary import Summary
@@ -126,11 +128,17 @@ def can_be_undone(summary: Summary) -> bool:
     return (
         not summary.incomplete
         and all(kind in ROW_KINDS for kind, _ in summary.changes)
-        and any(name.schema not in SYSTEM_SCHEMAS for _, name in summary.changes)
+        and any(_is_users(name) for _, name in summary.changes)
     )
 
 
 def _tables_to_recover(summary: Summary) -> str:
     names = [name for _, name in summary.changes] if summary.incomplete else summary.damaged
-    texts = (str(name) if name.table else f"{name}.*" for name in names if name.schema not in SYSTEM_SCHEMAS)
+    texts = (str(name) if name.table else f"{name}.*" for name in names if _is_users(name))
     return ",".join(dict.fromkeys(texts))
+
+
+def _is_users(name: Name) -> bool:
+    """Return False for the system schemas, and for the `TemporaryNames` of a restore or an import."""
+    is_temporary = any(re.fullmatch(r"tiphys_[0-9a-f]{8}_(\d+|[a-z]+_[0-9a-f]{12})", part) for part in name)
+    return name.schema not in SYSTEM_SCHEMAS and not is_temporary

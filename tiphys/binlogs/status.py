@@ -15,6 +15,7 @@ from steps.core.timestamps import format_time
 from tiphys.binlogs.reading import read_extents
 from tiphys.binlogs.text import wrap
 from tiphys.runs.backups import age
+from tiphys.runs.printed import submit_command
 
 SILENT_SECONDS = 60.0
 """An archiver is reported as stopped if it has not updated its status for this many seconds.
@@ -88,13 +89,18 @@ def history_lines(extent: Extent, catalog: Catalog, *, newest: bool) -> Iterator
         *(("gap", str(gap)) for gap in _gaps(extent)),
         *(("skips", f"backup {name}, which has transactions that the primary lacks") for name in foreign),
     ]
+    command = ""
     if state == "stopped" or (newest and history.ended_by):
-        rows.append(("next step", "if the cluster exists, check its label tiphys.dev/binlogs and `tiphys runs`"))
+        rows.append(("next step", "if the cluster exists, check its label tiphys.dev/binlogs and its runs:"))
+        command = f"tiphys runs -n {history.namespace}"
     elif state != "ended" and (not spans or spans[-1].gap):
-        rows.append(("next step", f"tiphys submit backup -p cluster={history.cluster}"))
+        rows.append(("next step", "create a backup:"))
+        command = submit_command("backup", history.namespace, cluster=history.cluster)
     yield from wrap(history.name)
     for label, text in rows:
         yield from wrap(text, f"  {label:<13}")
+    if command:
+        yield f"    {command}"
 
 
 def _state(extent: Extent, now: datetime, newest: bool) -> str:

@@ -10,6 +10,7 @@ import click
 from tiphys.clients.cluster import Cluster
 from tiphys.commands.runs import cluster_options
 from tiphys.errors import NotFound, ToolError
+from tiphys.runs.printed import submit_command
 
 if TYPE_CHECKING:
     from steps.backups.binlogs.archive.spans import Span
@@ -84,10 +85,9 @@ def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str 
     if finished:
         click.echo("\n".join(table(backup_rows(catalog, finished, decisions), COLUMNS)))
     else:
+        command = submit_command("backup", cluster.namespace, cluster=only or "...")
         of_cluster = f" of {only}" if only else ""
-        click.echo(
-            f"There is no finished backup{of_cluster}. Create one: tiphys submit backup -p cluster={only or '...'}"
-        )
+        click.echo(f"There is no finished backup{of_cluster}. Create one: {command}")
     if spans:
         rows = [
             {"name": backup.name, "recoverable with binlogs": span_text(spans[backup.name])}
@@ -135,7 +135,9 @@ def show_backup(cluster: Cluster, name: str, source_cluster: str | None, output:
         manifest = Manifest.parse(bucket.get(backup_prefix(backup.name) + MANIFEST), physical=True)
         bucket_name, span = bucket.name, _spans(bucket, [backup]).get(backup.name)
     if output == "table":
-        click.echo("\n".join(page(backup, manifest, decision, catalog.at, bucket_name, bucket.prefix)))
+        click.echo(
+            "\n".join(page(backup, manifest, decision, catalog.at, bucket_name, bucket.prefix, cluster.namespace))
+        )
         if span:
             click.echo(f"With -p until=TIME: {span_text(span)}")
     else:

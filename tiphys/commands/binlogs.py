@@ -153,10 +153,10 @@ def list_transactions(
 
         warnings = sources.search(window, add, rows if keys or columns else None)
     _require_columns(rows)
-    shown, options = shortlist.result()[0], _given_options("kubeconfig", "namespace")
+    shown, options = shortlist.result()[0], _given_options(cluster, "kubeconfig", "namespace")
     warnings += sources.cascades.about_shown(shown)
     warnings += sources.cascades.about_hidden(cascading, ChangeFilter(tables, parse_kinds(kinds)))
-    target = [f"-c {shell_word(name)}", *_given_options("kubeconfig", "namespace", "endpoint", "mysql")]
+    target = [f"-c {shell_word(name)}", *_given_options(cluster, "kubeconfig", "namespace", "endpoint", "mysql")]
     selection = {"table": tables, "kind": kinds, "key": keys, "column": columns}
     filters = [f"--{option} {shell_word(value)}" for option, values in selection.items() for value in values]
     level = ["level=column"] if columns else []
@@ -234,7 +234,7 @@ def show_transaction(
     with open_sources(cluster, name, endpoint, live) as sources:
         summary = sources.transaction(next(iter(gtids)), rows, history)
     _require_columns(rows)
-    options, level = _given_options("kubeconfig", "namespace"), ["level=column"] if columns else []
+    options, level = _given_options(cluster, "kubeconfig", "namespace"), ["level=column"] if columns else []
     commands = remedies([summary], name, options, _program(), with_fallback=True, undo_parameters=level)
     warnings = sources.cascades.about_shown([summary])
     if as_json:
@@ -343,8 +343,8 @@ def _program() -> str:
     return f"tiphys --home {shlex.quote(str(home))}" if home else "tiphys"
 
 
-def _given_options(*names: str) -> list[str]:
-    params = click.get_current_context().params
+def _given_options(cluster: Cluster, *names: str) -> list[str]:
+    params = click.get_current_context().params | {"namespace": cluster.namespace}
     return [f"--{name} {shlex.quote(params[name])}" for name in names if params[name]]
 
 

@@ -71,4 +71,4 @@ def import_command(
         context = click.get_current_context()
         where = {option: context.params[option] for option in ("kubeconfig", "namespace")}
         context.invoke(wait, name=run, **where)
-    click.echo(f"{run} started; follow it with `tiphys wait {run}`")
+    click.echo(f"{run} started; follow it with `tiphys wait {run} -n {cluster.namespace}`")

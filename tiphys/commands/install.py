@@ -367,7 +367,7 @@ def _wait(
     if waiting:
         raise ToolError(
             f"not ready after {seconds:.0f} s: {', '.join(waiting)}. All objects were applied. To find the cause, "
-            f"run `tiphys doctor` and `kubectl -n {kube.namespace} get pods`"
+            f"run `tiphys doctor -n {kube.namespace}` and `kubectl -n {kube.namespace} get pods`"
         )
     if failed := sorted(ready.failed_steps(kube) - failed_before):
         click.echo(f"warning: step pods failed during the install: {', '.join(failed)}", err=True)

@@ -41,9 +41,11 @@ def test(cluster: Cluster, timeout: float) -> None:
         if is_over(run := cluster.workflow(name)):
             break
     else:
-        raise ToolError(f"{name} has not ended within {timeout:g} s; follow it with `tiphys wait {name}`")
+        raise ToolError(
+            f"{name} has not ended within {timeout:g} s; follow it with `tiphys wait {name} -n {cluster.namespace}`"
+        )
     if not (results := outputs_of(run).get("results")):
         reason = " ".join(failure.reason for failure in Run(run).failures) or run["status"].get("message", "")
-        raise ToolError(f"the test did not run: {reason} See `tiphys logs {name}`")
+        raise ToolError(f"the test did not run: {reason} See `tiphys logs {name} -n {cluster.namespace}`")
     click.echo(results)
     sys.exit(0 if phase_of(run) == "Succeeded" else 1)

@@ -46,4 +46,4 @@ def undelivered(cluster: Cluster, forget: tuple[str, ...], output: str | None) -
         click.echo(f"Namespace {cluster.namespace} has no undelivered events.")
     else:
         # Include `-n` in the printed commands, so that they do not start runs in the kubeconfig's default namespace.
-        click.echo("\n".join(lines(letters, cluster.where.namespace or "")))
+        click.echo("\n".join(lines(letters, cluster.namespace)))

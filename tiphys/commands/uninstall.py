@@ -68,8 +68,8 @@ def uninstall(
         return
     if blocking and not force:
         raise ToolError(
-            "nothing was removed, because of the unfinished work listed above. Wait for it to end (`tiphys runs`), "
-            "or stop it with `tiphys stop RUN`"
+            "nothing was removed, because of the unfinished work listed above. Wait for it to end "
+            f"(`tiphys runs -n {kube.namespace}`), or stop it with `tiphys stop RUN -n {kube.namespace}`"
         )
     summary = f"{len(removal.objects)} objects from namespace {kube.namespace} at {kube.cluster.host}"
     if not yes:

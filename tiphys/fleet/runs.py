@@ -9,6 +9,7 @@ from steps.clients.kube.api import Object
 from steps.cluster.health.finding import CRITICAL, OK, SEVERITIES, UNKNOWN, WARNING
 from steps.core.timestamps import require_time
 from tiphys.fleet.row import Result
+from tiphys.runs.printed import submit_command
 
 SELECTORS = (
     "workflows.argoproj.io/cron-workflow=check-all-clusters",
@@ -46,7 +47,8 @@ def health_of(cluster: Object, runs: Sequence[Object], now: datetime) -> tuple[R
     if severity != OK and (check is None or SEVERITIES.index(severity) > SEVERITIES.index(check.outcome)):
         return Result(severity, now), note
     if check is None or check.at is None:
-        return Result(UNKNOWN), "no check has finished; run `tiphys submit check-cluster`"
+        command = submit_command("check-cluster", meta["namespace"], cluster=meta["name"])
+        return Result(UNKNOWN), f"no check has finished; run `{command}`"
     if check.outcome != OK:
         return check, f"see `tiphys report {check.name} -n {meta['namespace']}`"
     if now - check.at > CHECK_EXPIRES:

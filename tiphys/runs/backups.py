@@ -18,6 +18,7 @@ from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.core.errors import Refused
 from steps.runbooks.prune_backups.retention import Candidate, Decision, decide
 from steps.runbooks.prune_backups.step import ownership_of, plan_backups, read_rules
+from tiphys.runs.printed import submit_command
 
 COLUMNS = ("name", "age", "size", "rows", "made by", "verified rto", "kept as")
 MAX_TABLES = 20
@@ -160,7 +161,13 @@ def values_of(backup: Backup, decision: Decision) -> dict[str, Any]:
 
 
 def page(
-    backup: Backup, manifest: Manifest, decision: Decision, at: datetime, bucket: str, prefix: str = ""
+    backup: Backup,
+    manifest: Manifest,
+    decision: Decision,
+    at: datetime,
+    bucket: str,
+    prefix: str = "",
+    namespace: str = "",
 ) -> list[str]:
     """Return the lines that `tiphys backups show` prints for a backup."""
     encryption = "none"
@@ -204,26 +211,20 @@ def page(
         lines += ["", f"  {len(rows)} tables:"]
         lines += [f"  {count:>14,}  {name}" for count, name in rows[:MAX_TABLES]]
         lines += [f"  and {len(rows) - MAX_TABLES} more (-o json)"] if len(rows) > MAX_TABLES else []
-    return [*lines, "", f"Restore it: tiphys submit restore {_restore_parameters(backup, manifest)} --wait"]
-
-
-def _restore_parameters(backup: Backup, manifest: Manifest) -> str:
-    """Return the parameters with which the runbook `restore` accepts a backup."""
-    parameters = ["cluster=..."]
+    target = {"cluster": "..."}
     if manifest.physical:  # A physical backup can only be restored into a new cluster.
-        parameters = ["cluster=NEW", "create=true", *(["like=backup"] if manifest.cluster_spec else [])]
-    parameters.append(f"backup={backup.name}")
-    return " ".join(f"-p {parameter}" for parameter in parameters)
+        target = {"cluster": "NEW", "create": "true", **({"like": "backup"} if manifest.cluster_spec else {})}
+    return [*lines, "", f"Restore it: {submit_command('restore', namespace, **target, backup=backup.name)}"]
 
 
 def _describe_verification(backup: Backup, at: datetime) -> str:
     verification = backup.verification
     if verification is None:
-        return f"never: tiphys submit verify-backup -p cluster={backup.cluster} -p backup={backup.name} --wait"
+        return f"never: {submit_command('verify-backup', backup.namespace, cluster=backup.cluster, backup=backup.name)}"
     times = [] if verification.full else ["only its files were read"]
     times += [f"RTO {seconds(verification.rto_seconds)}"] if verification.rto_seconds is not None else []
     times += [f"RPO {seconds(verification.rpo_seconds)}"] if verification.rpo_seconds is not None else []
-    run = f"; see `tiphys report {verification.run}`" if verification.run else ""
+    run = f"; see `tiphys report {verification.run} -n {backup.namespace}`" if verification.run else ""
     return f"{verification.verdict} {age(verification.at, at)} ago ({', '.join(times) or 'no times'}){run}"
 
 

@@ -66,7 +66,7 @@ def fetch(cluster: Cluster, workflow: Object, folder: Path) -> list[Path]:
     report_artifacts = artifacts(workflow)
     if not report_artifacts:
         phase = phase_of(workflow)
-        hint = f"it is {phase}; see `tiphys logs {name}`"
+        hint = f"it is {phase}; see `tiphys logs {name} -n {cluster.namespace}`"
         raise ToolError(f"run {name} has no report: {hint}")
     paths = []
     with bucket_of(cluster) as bucket, written("--out"):

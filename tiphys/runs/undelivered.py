@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Sequence
 
 from steps.runbooks.reap.dead_letters import LABEL, DeadLetter, matches_run, read
 from tiphys.clients.cluster import ARGO, Cluster, path_to
+from tiphys.runs.printed import submit_command
 
 
 def dead_letters(cluster: Cluster, namespace: str = "") -> list[DeadLetter]:
@@ -29,14 +29,12 @@ def forget(cluster: Cluster, name: str) -> None:
 def lines(letters: Sequence[DeadLetter], namespace: str = "") -> list[str]:
     """Format each undelivered event with its time, its template, and the command that starts its run."""
     output = []
-    option = f" -n {shlex.quote(namespace)}" if namespace else ""
     for letter in letters:
         run_name = f", as {letter.workflow}" if letter.workflow else ""
         output.append(
             _plain(f"{letter.name}  {letter.since}  {letter.template} by {letter.origin or 'an event'}{run_name}")
         )
-        parameters = "".join(f" -p {shlex.quote(f'{name}={value}')}" for name, value in letter.parameters.items())
-        output.append(_plain(f"    tiphys submit {shlex.quote(letter.template)}{option}{parameters}"))
+        output.append(_plain(f"    {submit_command(letter.template, namespace, **letter.parameters)}"))
     return output
 
 

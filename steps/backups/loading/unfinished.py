@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -27,6 +26,7 @@ from steps.cluster.restores.state import (
 )
 from steps.cluster.spec.source import SourceSpec
 from steps.cluster.topology import Topology
+from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import Refused, Temporary
 from steps.core.log import log
 
@@ -64,23 +64,37 @@ class UnfinishedRestore:
 
     def advice(self, resource: Cluster) -> str:
         """Return the commands that finish and abandon the restore."""
+        return " ".join(
+            f"{each.reason} To do so, run `{each.command(resource.namespace)}`." for each in self._runs(resource)
+        )
+
+    def next_steps(self, resource: Cluster) -> list[Advice]:
+        """Return the same runs as advice. A person must first drop damaged tables, or fill in an unknown target."""
+        if self.is_resumable and self.parameters.get("until") != "TARGET":
+            return self._runs(resource)
+        return [manual(self.advice(resource), f"The restore of {self.backup} is unfinished.")]
+
+    def _runs(self, resource: Cluster) -> list[Advice]:
+        def run(runbook: str, reason: str, values: Parameters, risk: Risk = Risk.NONE) -> Advice:
+            # The values are not checked, because an earlier release may have stored them.
+            return Advice(reason=reason, risk=risk, runbook=runbook, parameters={"cluster": resource.name, **values})
+
         if "file" in self.parameters:
-            words = [word for item in self.parameters.items() for word in ("-p", "=".join(item))]
-            again = ["tiphys", "submit", "import-sql", "-n", resource.namespace, "-p", f"cluster={resource.name}"]
-            return f"To finish it, run `{shlex.join([*again, *words])}`, or repeat the `tiphys import` command."
-        start = ["tiphys", "submit", "restore", "-n", resource.namespace, "-p", f"cluster={resource.name}"]
-        start += ["-p", f"backup={self.backup}"]
+            return [run("import-sql", "Finish the interrupted import.", self.parameters)]
         rest = {
             name: value for name, value in self.parameters.items() if name not in ("backup", "from-cluster", CHOSEN)
         }
         if "create" in rest:
             spec = SourceSpec.of(resource)
             rest = {"servers": str(spec.servers), **rest, "routers": str(spec.routers)}
-        finish = shlex.join([*start, *(word for item in rest.items() for word in ("-p", "=".join(item)))])
-        abandon = f"To abandon it and keep the data as it is, run `{shlex.join([*start, '-p', 'abandon=true'])}`."
+        finish = run("restore", "Finish the interrupted restore.", {"backup": self.backup, **rest})
+        reason = "You can abandon the restore and keep the data as it is, without the rows that were not loaded."
         if not self.is_resumable:
-            return f"It loaded damaged rows, so drop the restored tables and restore from a different backup. {abandon}"
-        return f"To finish it, run `{finish}`. {abandon}"
+            reason = (
+                f"It loaded damaged rows, so drop the restored tables and restore from a different backup. {reason}"
+            )
+        abandon = run("restore", reason, {"backup": self.backup, "abandon": "true"}, Risk.DATA_LOSS)
+        return [finish, abandon] if self.is_resumable else [abandon]
 
 
 def read_unfinished(connection: Connection, resource: Cluster) -> list[UnfinishedRestore]:
@@ -162,7 +176,8 @@ def refuse_unfinished_restore(
         if found and member is topology.primary:
             raise Refused(
                 f"{topology.cluster} was not backed up, because a restore of {found[0].backup} is unfinished and the "
-                f"data may be incomplete. {found[0].advice(resource)}"
+                f"data may be incomplete. {found[0].advice(resource)}",
+                advice=found[0].next_steps(resource),
             )
         if found:
             raise Temporary(f"{member.pod} has not applied the end of a restore yet. Wait, or set server=primary.")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
 
@@ -16,6 +15,7 @@ from steps.backups.catalog.missing_files import has_all_files
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
+from steps.core.advice import Risk, offer, submit
 from steps.core.errors import Refused
 
 _REPLACED = ("backup", "from-cluster", "until")
@@ -27,8 +27,9 @@ def last_reachable_advice(
     archives: Sequence[Archive],
     keyring: Keyring | None,
     parameters: Mapping[str, str],
+    namespace: str = "",
 ) -> str:
-    """Return a message with the command that restores a backup and as much of the archive as can be replayed on it.
+    """Offer the run that restores a backup and as much of the archive as possible, and return it as a message.
 
     Args:
         backups: The candidates, newest first. The first one must have all of its files. It determines the last point,
@@ -46,10 +47,10 @@ def last_reachable_advice(
             if best != backup and has_all_files(bucket, best.name):
                 kept["backup"] = best.name
             point, kept["until-gtid"] = iso(commit.time), str(commit.gtid)
-    words = " ".join(f"-p {shlex.quote(f'{name}={value}')}" for name, value in kept.items())
+    reason = f"The last point that can be reached is {point}. The restored data lacks all later writes."
+    offer(run := submit("restore", reason, Risk.DATA_LOSS, **kept))
     return (
-        f"The last point that can be reached is {point}. To restore it, run this command with any other parameters "
-        f"that you had set: tiphys submit restore {words} --wait"
+        f"{reason} To restore it, run this command with any other parameters that you had set: {run.command(namespace)}"
     )
 
 

@@ -173,7 +173,7 @@ def find_plan(
         if not (into and target.is_latest) or target.skip:
             raise
         given = {"cluster": into, **(parameters or {})}
-        advice = last_reachable_advice(bucket, backups, read_archives(), keyring, given)
+        advice = last_reachable_advice(bucket, backups, read_archives(), keyring, given, (kube or backups[0]).namespace)
         raise type(error)(f"{error} {advice}") from error
     if target.is_latest:
         extent = plan.archive.extent()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
@@ -13,6 +13,7 @@ from steps.backups.status.max_age import BACKUP_DUE_HOURS
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
 from steps.cluster.policy.production import is_production
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
+from steps.core.advice import Advice, manual, submit
 from steps.core.errors import StepError
 
 if TYPE_CHECKING:
@@ -59,6 +60,14 @@ class BackupStatus:
     omitted: tuple[str, ...] = ()
     limit: timedelta = BACKUP_DUE
     at: datetime = field(default_factory=lambda: datetime.now(UTC), compare=False)
+    cluster: str = field(default="", compare=False)
+    namespace: str = field(default="", compare=False)
+
+    def catch_up(self, runbook: str, reason: str) -> list[Advice]:
+        """Return the advice to make up for a scheduled run, and to find out why it is missing."""
+        runs = f"tiphys runs -n {self.namespace}" if self.namespace else "tiphys runs"
+        cause = manual(f"Check the scheduled runs of {runbook}:\n{runs}", "A scheduled run may have failed.")
+        return [submit(runbook, reason, cluster=self.cluster), cause] if self.cluster else [cause]
 
 
 def read_backups(clusters: Sequence[Cluster]) -> Catalog | str:
@@ -91,21 +100,20 @@ def backup_status(cluster: Cluster, catalog: Catalog | str, limit: timedelta = B
     now = datetime.now(UTC) if isinstance(catalog, str) else catalog.at
     age = now - cluster.created_at if cluster["metadata"].get("creationTimestamp") else timedelta(0)
     backups, production = labels.get(BACKUPS_LABEL) == "on", is_production(labels)
+    status = BackupStatus(
+        backups, production, age, limit=limit, at=now, cluster=cluster.name, namespace=cluster.namespace
+    )
     if isinstance(catalog, str):
-        return BackupStatus(backups, production, age, error=catalog, limit=limit, at=now)
+        return replace(status, error=catalog)
     own_backups = catalog.latest(cluster.name, cluster.namespace, physical=True)
     usable = next((backup for backup in own_backups if backup.verdict != "FAIL"), None)
     pass_times = [backup.verification.at for backup in own_backups if backup.verification and backup.verdict == "PASS"]
-    return BackupStatus(
-        backups,
-        production,
-        age,
+    return replace(
+        status,
         newest=now - usable.begin if usable else None,
         name=usable.name if usable else "",
         proven=now - max(pass_times) if pass_times else None,
         omitted=usable.omitted if usable else (),
-        limit=limit,
-        at=now,
     )
 
 
@@ -154,7 +162,7 @@ def _judge_age(status: BackupStatus) -> Finding:
         CRITICAL if age > status.limit * (BACKUP_OVERDUE / BACKUP_DUE) else WARNING,
         f"no finished backup in the last {_format_age(status.limit)}: {summary}",
         f"data written in the last {_format_age(age)} can be lost",
-        "run `tiphys submit backup`, and use `tiphys runs` to find out why the nightly backup failed",
+        advice=status.catch_up("backup", f"The last {_format_age(age)} of writes are in no backup."),
     )
 
 
@@ -170,7 +178,7 @@ def _judge_verification(status: BackupStatus) -> list[Finding]:
             WARNING,
             f"last PASS: {last_pass}",
             "there is no recent evidence that the backups can be restored",
-            "run `tiphys submit verify-backup`, and use `tiphys runs` to find out why the weekly verification failed",
+            advice=status.catch_up("verify-backup", "No backup has passed a verification recently."),
         )
     ]
 

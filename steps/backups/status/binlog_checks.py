@@ -21,11 +21,7 @@ from steps.core.errors import StepError
 
 CRITICAL_LAG_SECONDS = 3600
 """If the binlog archive exceeds its allowed lag by this many seconds, the warning becomes a critical finding."""
-_SEE_RUNS = "check the logs of archive-binlogs and schedule-binlogs (`tiphys runs` lists the runs)"
-_BACK_UP = (
-    "wait for the schedule to start a backup; if that fails, find the cause with `tiphys runs`, then run "
-    "`tiphys submit backup`"
-)
+_SEE_RUNS = "check the logs of archive-binlogs and schedule-binlogs"
 
 
 @dataclass(frozen=True)
@@ -59,7 +55,7 @@ def judge_archiving(archiving: Archiving, protection: BackupStatus) -> list[Find
         )
         return [Finding("binlogs", OK, hint)] if protection.backups else []
     if archiving.status:
-        findings = [_judge_lag(archiving.status), _judge_backup(archiving.status)]
+        findings = [_judge_lag(archiving.status), _judge_backup(archiving.status, protection)]
     elif archiving.error or protection.age > GRACE:
         summary = f"cannot be read: {archiving.error}" if archiving.error else "no archive yet"
         findings = [Finding("binlogs", WARNING, summary, "writes since the last backup can be lost", _SEE_RUNS)]
@@ -86,17 +82,18 @@ def _judge_lag(status: BinlogStatus) -> Finding:
     return Finding("binlogs", severity, summary, "later writes cannot be recovered if the cluster is lost", _SEE_RUNS)
 
 
-def _judge_backup(status: BinlogStatus) -> Finding:
+def _judge_backup(status: BinlogStatus, protection: BackupStatus) -> Finding:
+    cure = protection.catch_up("backup", "Point-in-time recovery needs a new backup.") if status.needs_backup else []
     if status.open_gaps:
         summary = f"no backup after the gap {first([str(gap) for gap in status.open_gaps], 2)}"
-        return Finding("binlog gap", CRITICAL, summary, "no point in time after the gap can be restored", _BACK_UP)
+        return Finding("binlog gap", CRITICAL, summary, "no point in time after the gap can be restored", advice=cure)
     if status.fork and not status.backup:
         summary = f"no backup after the history forked {status.fork}"
         impact = "the cluster may have lost transactions, and no point in time after the fork can be restored"
-        return Finding("binlog fork", CRITICAL, summary, impact, _BACK_UP)
+        return Finding("binlog fork", CRITICAL, summary, impact, advice=cure)
     if not status.backup:
         summary = "there is no usable backup from which the archive can be replayed"
-        return Finding("binlog backup", WARNING, summary, "point-in-time recovery is not possible", _BACK_UP)
+        return Finding("binlog backup", WARNING, summary, "point-in-time recovery is not possible", advice=cure)
     forked = f"; its history began with a fork found at {iso(status.fork.found)}" if status.fork else ""
     return Finding("binlog backup", OK, f"the archive can be replayed from {status.backup}{forked}")
 

@@ -14,6 +14,7 @@ from steps.cluster.client import Kube
 from steps.cluster.policy.declared import CONFIG_MAP, read_declarations
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, SCRATCH_LABEL
+from steps.core.advice import Advice, Risk, manual, submit
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
 from steps.core.timestamps import parse_time
@@ -166,26 +167,30 @@ def create_run(kube: Kube, run: Object) -> int:
         kube.create("workflows", run)
     except Conflict:
         existing = kube.get("workflows", name)
+        see_logs = f"See `tiphys logs {name} -n {kube.namespace}`."
         labels = existing["metadata"].get("labels") or {}
         wanted = run["metadata"]["labels"]
         if any(labels.get(label) != value for label, value in wanted.items() if label != INSTANCE_LABEL):
             # An unrelated Workflow already has the scheduled run's name. Fail, so that the missed run is noticed.
             raise ScheduleProblem(
                 f"today's run was not started, because the run {name} already exists and was not created by a "
-                f"schedule ({TRIGGER_LABEL}={labels.get(TRIGGER_LABEL)!r}). See `tiphys logs {name}`, "
-                f"{_submit_command(run)}."
+                f"schedule ({TRIGGER_LABEL}={labels.get(TRIGGER_LABEL)!r}). {see_logs}",
+                advice=[_by_hand(run)],
             ) from None
         phase = phase_of(existing) or "Pending"
         log("run-found", run=name, phase=phase)
         if phase in FAILED:
-            raise ScheduleProblem(
-                f"today's run {name} has failed. See `tiphys logs {name}`, {_submit_command(run)}."
-            ) from None
+            raise ScheduleProblem(f"today's run {name} has failed. {see_logs}", advice=[_by_hand(run)]) from None
         return 0
     log("run-created", run=name)
     return 1
 
 
-def _submit_command(run: Object) -> str:
-    options = " ".join(f"-p {p['name']}={p['value']}" for p in run["spec"]["arguments"]["parameters"])
-    return f"then run `tiphys submit {run['spec']['workflowTemplateRef']['name']} {options}`"
+def _by_hand(run: Object) -> Advice:
+    """Return the advice to submit a scheduled run. Its parameters come from an annotation, so they may be invalid."""
+    values = {each["name"]: each["value"] for each in run["spec"]["arguments"]["parameters"]}
+    template, reason = run["spec"]["workflowTemplateRef"]["name"], f"The scheduled run {name_of(run)} did not succeed."
+    try:
+        return submit(template, reason, Risk.DOWNTIME if template == GAME_DAY else Risk.NONE, **values)
+    except ValueError:
+        return manual(f"Correct the parameters for {template} in the annotations of {values['cluster']}.", reason)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 import time
 from collections import Counter
 from collections.abc import Iterator
@@ -15,17 +14,18 @@ import click
 from steps.backups.encryption import Keyring
 from steps.backups.loading.primary import find_primary
 from steps.backups.loading.state import is_swapped
-from steps.backups.loading.stored_request import parameters_of
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.name_pattern import NameList
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import options as shared
+from steps.cluster.options import resubmit
 from steps.cluster.policy import approved_plan
 from steps.cluster.policy.declared import read_declarations
 from steps.cluster.replication_wait import wait_until_applied
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import ENDED_PHASES, read_restores
 from steps.cluster.topology import read_topology
+from steps.core.advice import offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import Incomplete, StepError, Temporary
 from steps.core.log import log
@@ -101,7 +101,8 @@ class SqlImport(Change[ImportOptions, ImportOutputs]):
                 existing = check_existing(connection, result.found, self.request)
         lines = summary(result)
         if self.dry_run:
-            lines.append(f"The file stays in the bucket. To import it, run: {self._command()}")
+            lines.append("The file stays in the bucket.")
+            offer(resubmit(RUNBOOK.name, self.options, "Import the file, as the dry run has planned."))
         scope = [f"import the file with SHA-256 {self.stored.sha256}", *(f"replace {name}" for name in existing)]
         may_grow = "the number of rows in the replaced tables" if existing else ""
         return Plan(text="\n  ".join(lines), scope=scope, may_grow=may_grow)
@@ -144,14 +145,6 @@ class SqlImport(Change[ImportOptions, ImportOutputs]):
             if state.phase not in ENDED_PHASES and is_swapped(state, read_existing_objects(connection)):
                 return True
         return False
-
-    def _command(self) -> str:
-        """Return the command that makes the import of a dry run."""
-        options = self.options
-        values = parameters_of(cluster=self.cluster, file=options.file, schema=options.schema)
-        values |= parameters_of(replace=options.replace, invisible_key=options.invisible_key)
-        words = [word for name, value in values.items() for word in ("-p", f"{name}={value}")]
-        return shlex.join(["tiphys", "submit", RUNBOOK.name, "-n", options.namespace, *words, "--wait"])
 
     @contextmanager
     def _deleting_rejected_upload(self) -> Iterator[None]:

@@ -47,6 +47,7 @@ from steps.cluster.policy.declared import read_declarations, with_declared
 from steps.cluster.policy.production import is_production
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import read_restores
+from steps.core.advice import manual, offer
 from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError, Temporary
 from steps.core.log import log
@@ -230,6 +231,10 @@ def conclude(live: Target, transfer: Transfer, restored: RestoreOutputs, replace
     problems += violated[: report.MAX_TABLES]
     outputs = RecoverTableOutputs("incomplete" if problems else "complete", schema, summary)
     log("tables-recovered", verdict=outputs.verdict, schema=schema)
+    if schema or problems:
+        action = "Follow the output `summary`, which has the SQL to compare, merge and drop the tables."
+        kept = f"The {'old' if replace else 'recovered'} tables are in {schema}."
+        offer(manual(action, "The recovery is incomplete." if problems else kept))
     if problems:
         raise Incomplete(
             f"The recovered tables {'have replaced the live tables' if replace else f'are in {schema}'}, but "

@@ -113,7 +113,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             if self.backup == "latest" and self.recovery_target and primary:
                 self.backup = begun_backup(primary) or self.backup
         may_be_physical = self.cloned or (self.create and self.is_read_only)
-        self.plan_recovery([self.backup] if may_be_physical else [])
+        self.plan_recovery([self.backup] if may_be_physical else [], self.parameters)
 
     def plan(self) -> Plan:
         """Check the restore and describe it. With `create`, find-backup has already checked the new cluster."""

@@ -25,6 +25,7 @@ from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, GAME_DAY_LABEL
+from steps.core.advice import offer
 from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
@@ -106,6 +107,7 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
                 names.append(name_of(wanted))
                 created += create_run(kube, wanted)
         except StepError as error:
+            offer(*error.advice)
             all_temporary = all_temporary and isinstance(error, Temporary)
             problems.append(f"{cluster.name}: {error}")
             log("run-not-created", cluster=cluster.name, why=str(error))
@@ -131,13 +133,17 @@ def _age_problems(
         name, namespace = cluster.name, cluster.namespace
         before = kube.all("workflows", f"{CLUSTER_LABEL}={name},{TEMPLATE_LABEL}={template}")
         first = not [run for run in before if run["metadata"]["name"] not in runs]
-        problem = age_problem(catalog, catalog.latest(name, namespace, physical=True), template, limit, first)
+        problem = age_problem(
+            catalog, catalog.latest(name, namespace, physical=True), template, limit, first, namespace
+        )
         log("backup-age-checked", cluster=name, problem=problem)
         problems += [f"{name}: {problem}"] if problem else []
     return problems
 
 
-def age_problem(catalog: Catalog, backups: Sequence[Backup], template: str, limit: timedelta, first: bool) -> str:
+def age_problem(
+    catalog: Catalog, backups: Sequence[Backup], template: str, limit: timedelta, first: bool, namespace: str = ""
+) -> str:
     """Return a message if the newest usable backup or successful verification is too old, otherwise an empty string.
 
     Args:
@@ -147,13 +153,14 @@ def age_problem(catalog: Catalog, backups: Sequence[Backup], template: str, limi
         limit: The maximum age.
         first: Whether this is the cluster's first scheduled run, in which case no backup is expected yet.
     """
+    scope = f" -n {namespace}" if namespace else ""
     if template == VERIFY:
         passed = [backup.verification for backup in backups if backup.verification and backup.verdict == PASS]
         at = max((verification.at for verification in passed), default=None)
-        subject, remedy = "verification with PASS", "Run `tiphys backups list` to see the latest results"
+        subject, remedy = "verification with PASS", f"Run `tiphys backups list{scope}` to see the latest results"
     else:
         at = max((backup.begin for backup in backups if backup.verdict != FAIL), default=None)
-        subject, remedy = "good backup", "Run `tiphys runs` and `tiphys backups list` to find the cause"
+        subject, remedy = "good backup", f"Run `tiphys runs{scope}` and `tiphys backups list{scope}` to find the cause"
     if at is None:
         return "" if first else f"it has no {subject}; expected one within the last {_hours(limit)}. {remedy}."
     age = catalog.at - at

@@ -29,10 +29,12 @@ from steps.backups.scratch.records import (
 )
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
+from steps.core.advice import offer, submit
 from steps.core.declare import artifact, option, parameter, step
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
+from steps.core.report.reading import read_report
 from steps.core.report.verdict import ERRORS, Outcome
 from steps.runbooks.verify_backup import page
 from steps.runbooks.verify_backup.prepare import RPO_HELP
@@ -144,6 +146,12 @@ def publish(bucket: Bucket, place: str, result: Result, folder: Path) -> VerifyR
     xml.write_bytes(page.to_xml(result))
     report = f"{place}/{HTML}" if place else str(html)
     log("verdict-reached", verdict=result.outcome, sentence=result.sentence, problems=result.problems)
+    order = result.order
+    if result.sound is False or (order.max_age is not None and order.age_seconds > order.max_age):
+        problem = "failed its verification" if result.sound is False else "is older than max-age"
+        offer(submit("backup", f"{order.backup} {problem}, so a new backup is needed.", cluster=order.cluster))
+    if result.outcome is not Outcome.PASS:
+        offer(read_report(order.run, order.namespace, f"The verdict for {order.backup} is {result.outcome}."))
     if result.outcome in (Outcome.PASS, Outcome.FAIL):
         key = f"{VERIFICATIONS}/{result.order.backup}/{result.order.run}.json"
         bucket.put(key, json.dumps(summary(result, report), indent=1).encode())

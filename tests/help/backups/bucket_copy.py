@@ -1,9 +1,8 @@
 """Plans recoveries from an incomplete copy of a bucket, and follows the command that an error suggests."""
 
-import shlex
-
 from steps.backups.binlogs.replay.plan import RecoveryTarget
 from steps.backups.recovery.target import find_plan, parse_target
+from tests.help.advice import parse_command
 
 
 def plan_restore(bucket, cluster, backup="latest", **target):
@@ -12,9 +11,7 @@ def plan_restore(bucket, cluster, backup="latest", **target):
 
 def advised_parameters(error):
     """Return the parameters of the restore command at the end of an error message."""
-    *options, wait = shlex.split(str(error).partition("tiphys submit restore ")[2])
-    assert set(options[::2]) == {"-p"} and wait == "--wait", error
-    return dict(option.split("=", 1) for option in options[1::2])
+    return parse_command("".join(str(error).partition("tiphys submit restore ")[1:]))[1].parameters
 
 
 def advised_plan(bucket, parameters):

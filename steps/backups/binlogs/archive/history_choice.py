@@ -10,6 +10,7 @@ from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.archive.spans import Span, belongs_to, gtids_of, span_of
 from steps.backups.catalog.listing import Backup
 from steps.clients.mysql.gtid import GtidSet
+from steps.core.advice import manual, submit
 from steps.core.errors import Refused
 
 
@@ -47,7 +48,7 @@ def choose_history(
     if fork := next(filter(None, (archive.history.begun_by or archive.history.ended_by for archive in archives)), None):
         problem = (
             f"the history of {name} forked {fork}. No binlog archive covers the period from the chosen backup to "
-            "this target. Run `tiphys binlogs status` to see the recoverable periods"
+            f"this target. Run `tiphys binlogs status -n {backups[0].namespace}` to see the recoverable periods"
         )
         raise Refused.because([problem])
     problem = (
@@ -79,23 +80,23 @@ def check_is_current(
         reason = f"{history.cluster} was recreated at {iso(cluster_created)}"
     else:
         return
-    options = [
-        (
-            f"To get the current data, create a backup (tiphys submit backup -p cluster={history.cluster}) if there is "
-            "no newer one, and restore with backup=latest"
-        )
-    ]
+    options = ["To get the current data, create a backup if there is no newer one, and restore with backup=latest"]
     if until := _last_target(extent, archives, backups):
         options.append(f"To get the older history, without anything written since, set until={iso(until)}")
     elif backup := next((backup for backup in backups if belongs_to(backup, history)), None):
         options.append(f"To get the older history as of its backup, set backup={backup.name} and omit `until`")
+    why = "A restore of the current data needs a backup of the current history."
+    # The source may be gone or in another namespace, and a backup may exist that this recovery was not allowed to use.
+    command = submit("backup", why, cluster=history.cluster).command(history.namespace)
+    backup_run = manual(f"If there is no such backup, create one. Then restore with backup=latest.\n{command}", why)
     raise Refused.because(
         [
             (
                 f"{reason}. This recovery would end in the older history {history.id} and would not contain the "
                 f"current data. {'. '.join(options)}"
             )
-        ]
+        ],
+        advice=[backup_run],
     )
 
 

@@ -19,6 +19,7 @@ from steps.clients.kube.workflows import INSTANCE_LABEL
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.core.advice import take_offered
 from steps.core.errors import BadParameters, Temporary
 from steps.orchestration.schedules.start import (
     SCHEDULED_TIME,
@@ -146,8 +147,9 @@ def test_failed_run_of_the_same_day_is_reported(kube: Kube) -> None:
     kube.create("innodbclusters", cluster("shop"))
     run("backup")
     kube.patch("workflows", "backup-shop-20261120", {"status": {"phase": "Failed"}})
-    with pytest.raises(ScheduleProblem, match="backup-shop-20261120 has failed.*tiphys submit backup -p cluster=shop"):
+    with pytest.raises(ScheduleProblem, match="backup-shop-20261120 has failed"):
         run("backup")
+    assert take_offered()[-1].command("n") == "tiphys submit backup -n n -p cluster=shop --wait"
 
 
 def test_unscheduled_run_with_the_same_name_is_reported(kube: Kube) -> None:
@@ -155,9 +157,7 @@ def test_unscheduled_run_with_the_same_name_is_reported(kube: Kube) -> None:
     taken = new_workflow(built("backup"), cluster("other"), "20261120")
     taken["metadata"] = {"name": "backup-shop-20261120", "labels": {"tiphys.dev/trigger": "webhook"}}
     kube.create("workflows", taken)
-    with pytest.raises(
-        ScheduleProblem, match="was not started.*not created by a schedule.*tiphys submit backup -p cluster=shop"
-    ):
+    with pytest.raises(ScheduleProblem, match="was not started.*not created by a schedule"):
         run("backup")
 
 

@@ -114,7 +114,7 @@ def test_list_filters_by_cluster(s3: Server) -> None:
     _, out, _ = call("list", "-c", "bank")
     assert [line.split()[0] for line in out.splitlines()] == ["NAME", "bank-20261101-013000"]
     _, out, _ = call("list", "--cluster", "nobody")
-    assert "no finished backup of nobody. Create one: tiphys submit backup -p cluster=nobody" in out
+    assert "no finished backup of nobody. Create one: tiphys submit backup -n tiphys -p cluster=nobody" in out
 
 
 @pytest.mark.parametrize("form", ["json", "yaml"])
@@ -136,17 +136,17 @@ def test_show_prints_details_tables_and_the_restore_command(s3: Server) -> None:
         "1.2 GB in 1 files",
         "3,700,012",
         "scheme=AES-256-GCM fingerprint=ab12",
-        "PASS 2d ago (RTO 41s, RPO 2.0h); see `tiphys report verify-1`",
+        "PASS 2d ago (RTO 41s, RPO 2.0h); see `tiphys report verify-1 -n tiphys`",
         "the newest verified with PASS",
         "s3://tiphys/backups/shop-20261101-013000/",
         "3,700,000  shop.orders",
-        "tiphys submit restore -p cluster=... -p backup=shop-20261101-013000 --wait",
+        "tiphys submit restore -n tiphys -p cluster=... -p backup=shop-20261101-013000 --wait",
     ):
         assert expected in out, expected
     _, out, _ = call("show", "bank-20261101-013000")
-    assert "PASS 2d ago (only its files were read, RPO 60s); see `tiphys report verify-2`" in out
+    assert "PASS 2d ago (only its files were read, RPO 60s); see `tiphys report verify-2 -n tiphys`" in out
     _, out, _ = call("show", "latest", "--cluster", "shop")
-    assert "never: tiphys submit verify-backup -p cluster=shop -p backup=shop-20261121-013000 --wait" in out
+    assert "never: tiphys submit verify-backup -n tiphys -p cluster=shop -p backup=shop-20261121-013000 --wait" in out
     _, out, _ = call("show", "latest", "--cluster", "shop", "-o", "json")
     assert json.loads(out)["name"] == "shop-20261121-013000" and json.loads(out)["tables"]["shop"]["customer"] == 12
 

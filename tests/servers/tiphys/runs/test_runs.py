@@ -335,7 +335,7 @@ def test_empty_or_path_like_name_is_rejected(platform: Settings, command: str) -
 def test_missing_report_error_suggests_the_logs(platform: Settings) -> None:
     put_run(platform, "no-report", "Failed", [])
     done = call(platform, "report", "no-report")
-    assert done.returncode == 1 and "has no report: it is Failed; see `tiphys logs no-report`" in done.stderr
+    assert done.returncode == 1 and "has no report: it is Failed; see `tiphys logs no-report -n tiphys`" in done.stderr
 
 
 def test_unwritable_report_path_error_names_the_option(

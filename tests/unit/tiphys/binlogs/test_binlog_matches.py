@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 from steps.clients.mysql.gtid import Gtid
 from steps.clients.mysql.tokens import Name
 from tiphys.binlogs.matches import Matches
+from tiphys.binlogs.remedies import remedies
 from tiphys.binlogs.summary import Change, Summary
 
 GROUP = "3e11fa47-71ca-11e1-9e33-c80aa9429562"
@@ -42,3 +43,12 @@ def test_transactions_of_different_archived_histories_give_no_set():
     matches.add(summary(1, history="old"))
     matches.add(summary(2, history="new"))
     assert not matches.gtids
+
+
+def test_work_tables_of_a_restore_get_no_commands():
+    def commands(*name):
+        change = Summary(Gtid(GROUP, 1), TIME, "h", {Change("insert", Name(*name)): 1}, damaged=[Name(*name)])
+        return remedies([change], "demo", [])
+
+    assert not commands("tiphys_0a1b2c3d_0", "t") and not commands("shop", "tiphys_0a1b2c3d_new_0123456789ab")
+    assert not commands("tiphys_0a1b2c3d_12") and commands("tiphys_demo", "t")
