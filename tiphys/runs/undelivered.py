@@ -34,7 +34,9 @@ def lines(letters: Sequence[DeadLetter], namespace: str = "") -> list[str]:
         output.append(
             _plain(f"{letter.name}  {letter.since}  {letter.template} by {letter.origin or 'an event'}{run_name}")
         )
-        output.append(_plain(f"    {submit_command(letter.template, namespace, **letter.parameters)}"))
+        output.append(
+            _plain(f"    {submit_command(letter.template, namespace, **letter.parameters)}").removesuffix(" --wait")
+        )
     return output
 
 

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from steps.core import advice
+from steps.core.advice import Advice as NextStep
+from steps.core.advice import submit
 from steps.core.report.reading import read_report
 from steps.drills.faults.evidence import new_primary_writable
 from steps.drills.faults.samples import GroupSnapshot
@@ -78,14 +79,14 @@ class Result:
         return len(self.measurement.writes(Outcome.IN_DOUBT))
 
     @property
-    def next_steps(self) -> list[advice.Advice]:
+    def next_steps(self) -> list[NextStep]:
         """A health check if the cluster may not have recovered, then the recommendations."""
         m, v, sentence = self.measurement, self.verification, self.verdict.sentence
         found = [each.next_step(m.cluster) for each in self.advice]
         if self.verdict.outcome == "PASS":
             return found
         if m.end != "recovered" or m.still_acting or v is None or v.lost or v.diverged or v.unchecked:
-            found.insert(0, advice.submit("check-cluster", sentence, cluster=m.cluster))
+            found.insert(0, submit("check-cluster", sentence, cluster=m.cluster))
         return [*found, read_report(m.run, m.namespace, sentence)]
 
 

@@ -104,7 +104,7 @@ def test_cli_lists_lost_events_with_a_submit_command_and_deletes_them(kube: Kube
     entries = tiphys().splitlines()
     assert [line.split()[0] for line in entries if line[0] != " "] == ["lost", "spoilt"]
     args = shlex.split(next(line for line in entries if "mine" in line))
-    assert args == ["tiphys", "submit", "t", "-n", "tiphys", "-p", "cluster=demo", "-p", "note=it's mine", "--wait"]
+    assert args == ["tiphys", "submit", "t", "-n", "tiphys", "-p", "cluster=demo", "-p", "note=it's mine"]
     assert "tiphys submit t -n tiphys -p cluster=demo" in tiphys("-n", "tiphys")
     assert json.loads(tiphys("-o", "json"))[0]["given"]["cluster"] == "demo"
     assert CliRunner().invoke(cli, ["undelivered", "--forget", "mine"]).exit_code == 1

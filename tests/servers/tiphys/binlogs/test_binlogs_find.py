@@ -69,7 +69,7 @@ def test_mistyped_table_matches_nothing_and_latin1_statements_are_found(shop):
     found = shown(shop, insert)
     assert found["rows"][0]["after"] == {"id": 1, "Größe": "€é"} and "'€é'" in found["statement"]
     assert last_command(run(shop, "binlogs show", truncate))[2:] == [
-        *("recover-table", "-p", f"cluster={shop.name}", "-p", "tables=fmt.café"),
+        *("recover-table", "--namespace", "tiphys", "-p", f"cluster={shop.name}", "-p", "tables=fmt.café"),
         *("-p", f"before-gtid={truncate}", "--wait"),
     ]
     commands = run(shop, "binlogs list", "--table", "fmt.*", "--kind", "truncate", "--json")["commands"]

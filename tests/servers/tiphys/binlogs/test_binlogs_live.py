@@ -64,7 +64,8 @@ def test_updates_of_a_column_become_one_undo_command_after_harmless_ddl(commit):
     text = run(DEMO, "binlogs list", *ITEMS, "--column", "Price=0")
     assert all(cell_len(line) <= 80 for line in text.splitlines()), text
     (undo,) = (shlex.split(line) for line in text.replace("\\\n", "").splitlines() if "tiphys submit" in line)
-    assert undo[2:] == ["undo-transaction", "-p", "cluster=demo", "-p", "level=column", "--wait", "-p", f"gtid={wrong}"]
+    assert undo[2:5] == ["undo-transaction", "--namespace", "tiphys"]
+    assert undo[5:] == ["-p", "cluster=demo", "-p", "level=column", "--wait", "-p", f"gtid={wrong}"]
     for column, expected in (("price", wrong | right | cleared), ("@2=NULL", cleared)):
         assert run(DEMO, "binlogs list", *ITEMS, "--column", column, "--json")["gtids"] == str(expected)
     assert "Did you mean price?" in run(DEMO, "binlogs list", *ITEMS, "--column", "prize", code=2)
