@@ -83,7 +83,7 @@ def test_advice_of_an_import_and_an_undo_runs(platform, connection, tmp_path):
         "INSERT INTO orders VALUES (1,'paid',0),(2,'paid',0);\n"
     )
     paste(platform, f"tiphys import {dump} -c {CLUSTER} --dry-run")
-    runs = platform.kube.all("workflows", "tiphys.dev/template=import-sql")
+    runs = [run for run in platform.kube.all("workflows") if run["metadata"]["name"].startswith("import-sql")]
     newest = max((each["metadata"] for each in runs), key=lambda metadata: metadata["creationTimestamp"])
     follow(platform, platform.ended(newest["name"]).next[0])
     query(connection, "UPDATE c.orders SET status = 'cancelled'")
@@ -151,3 +151,15 @@ def test_commands_for_archived_transactions_accept_unusual_names(platform, conne
         platform.kube.delete("innodbclusters", f"{CLUSTER}-restored")
     finally:
         shop.archive("off")
+
+
+def test_advice_of_a_rotation_runs_during_a_backup(platform, connection):
+    query(connection, "CREATE TABLE shop.big (id INT PRIMARY KEY, body TEXT)")
+    query(connection, "INSERT INTO shop.big SELECT id, REPEAT('x', 5000) FROM shop.`价 格`")
+    backup = platform.submit("backup", cluster=CLUSTER, rate_limit=1)
+    locks = "SELECT 1 FROM performance_schema.metadata_locks WHERE object_type = 'BACKUP LOCK' AND lock_type = 'SHARED'"
+    wait_for(lambda: query(connection, locks), "the backup's lock")
+    follow(platform, platform.succeeds("rotate-credentials", cluster=CLUSTER, accounts="root").next[0])
+    assert platform.kube.get("workflows", backup)["status"]["phase"] == "Running"
+    done = platform.ended(backup, 600)
+    assert done.phase == "Succeeded", platform.logs(done)
