@@ -9,6 +9,7 @@ The texts are sent to chat, so they consist of fixed text and object names, and 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -19,6 +20,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.topology import Topology
+from steps.core.advice import Advice
 from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 
@@ -28,13 +30,24 @@ STARTUP = timedelta(seconds=60)
 OVERDUE_MINUTES = 5
 """Time after which waiting is no longer advised. The operator normally restores a group within two minutes."""
 
+DISK_FULL = re.compile(
+    r"Disk is full|Operating system error number 28\b|Error number 28 means"
+    r"|Error writing file '[^']*' \((OS )?errno:? 28 "
+)
+DAMAGED = re.compile(r"[Cc]orrupt|[Cc]hecksum mismatch|Failed to initialize DD Storage Engine")
+"""Messages in the error log. A full disk can cause both kinds."""
+
 _NORMAL_WAITS = (None, "ContainerCreating", "PodInitializing", "CrashLoopBackOff")
 _SIGKILL = 137
 
 
-def repair_command(cluster: str) -> str:
+def show_repair(cluster: str) -> Advice:
+    return Advice(reason="A dry run shows the plan.", runbook="repair-cluster", parameters={"cluster": cluster})
+
+
+def repair_command(cluster: str, namespace: str = "") -> str:
     """Return the command that shows the plan for a repair. It changes nothing."""
-    return f"tiphys submit repair-cluster -p cluster={cluster}"
+    return show_repair(cluster).command(namespace).removesuffix(" --wait")
 
 
 @dataclass(frozen=True)
@@ -49,9 +62,9 @@ class Outage:
     obstacles: tuple[str, ...] = ()
     is_unconfirmed: bool = False
 
-    def advice(self, cluster: str) -> str:
+    def advice(self, cluster: str, namespace: str = "") -> str:
         """Return the next step. The text ends with a command."""
-        dry_run = f"get a repair plan with: {repair_command(cluster)}"
+        dry_run = f"get a repair plan with: {repair_command(cluster, namespace)}"
         if self.is_unconfirmed:
             return (
                 "no server could be queried, so check the pods, the network and the root password in the cluster's "
@@ -105,6 +118,11 @@ def explain_outage(
     return Outage((f"the quorum is lost, with only {', '.join(survivors)} left in the group", *absent))
 
 
+def why_absent(pod: Object, now: datetime, cause: str = "") -> str:
+    """Describe a server that does not respond and needs help. Return "" if it may still start."""
+    return _why_cut_off(pod) or _why_stopped(pod, now, cause)
+
+
 def _why_cut_off(pod: Object) -> str:
     """Describe a server that does not respond but might still be running. Return "" for any other server."""
     name, by_type = name_of(pod), conditions(pod)
@@ -125,13 +143,14 @@ def _why_stopped(pod: Object, now: datetime, cause: str = "") -> str:
         cause: The reason why the server failed to start, if its log shows one.
     """
     name, by_type = name_of(pod), conditions(pod)
+    target = f"{name} -n {namespace}" if (namespace := lookup(pod, "metadata", "namespace")) else name
     if is_terminating(pod):
         return f"{name} is stuck in Terminating" if abandoning_finalizers(pod, now) else ""
     if lookup(by_type, "PodScheduled", "reason") == "Unschedulable":
-        return f"{name} cannot be scheduled on any node (see kubectl describe pod {name})"
+        return f"{name} cannot be scheduled on any node (see kubectl describe pod {target})"
     for key in ("initContainerStatuses", "containerStatuses"):
         for container in lookup(pod, "status", key) or []:
-            if failure := _start_failure(name, container, cause):
+            if failure := _start_failure(target, container, cause):
                 return f"{name} cannot start: {failure}"
     since = parse_time(lookup(by_type, "ContainersReady", "lastTransitionTime"))
     if since and now - since > timedelta(minutes=OVERDUE_MINUTES):

@@ -54,6 +54,16 @@ def format_bytes(size: int) -> str:
     return f"{size} bytes" if unit == "bytes" else f"{value:.1f} {unit}"
 
 
+def capitalized(clause: str) -> str:
+    """Capitalize the first word, unless it may be a name, such as `demo-0`."""
+    is_word = clause.partition(" ")[0].isalpha() and not clause.startswith(("kubectl", "tiphys", "mysqld"))
+    return f"{clause[:1].upper()}{clause[1:]}" if is_word else clause
+
+
+def sentence(clause: str) -> str:
+    return f"{capitalized(clause).rstrip('.')}."
+
+
 def wrapped(text: str, prefix: str = "", *, indent: int = 2, width: int = WIDTH) -> list[str]:
     """Wrap text for a terminal, with `prefix` on the first line and `indent` spaces on the others."""
     return textwrap.wrap(text, width, initial_indent=prefix, subsequent_indent=" " * indent, break_on_hyphens=False)
