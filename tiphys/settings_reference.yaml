@@ -250,6 +250,8 @@
     tiphys.dev/template: A label with the template of a run that another run has started.
     tiphys.dev/cluster: A label with the cluster of such a run, and an annotation of a partition's NetworkPolicy.
     tiphys.dev/comparison-progress: An annotation with the progress of `compare-members`, from which a retry continues.
+    tiphys.dev/different-rows: An annotation with the servers in which `compare-members` found different rows.
+    tiphys.dev/diverged-backup: An annotation of an empty Secret that records the last backup of a diverged member.
     tiphys.dev/game-day-uid: An annotation with the UID of the game day that started a drill.
     tiphys.dev/binlog-backup: A label that all attempts at the same base backup of a binlog archive share.
 

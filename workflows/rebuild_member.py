@@ -11,11 +11,10 @@ from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import READING
 
 DESCRIPTION = """\
-Deletes the volume claim and the pod of one secondary, so that the operator adds a new server. That server replays
-the group's binary log or clones a member. A replay omits rows that were written with `sql_log_bin=0`. The run succeeds
-when the server is ONLINE, is in the cluster metadata and agrees with the primary's recent transactions.
+Deletes the volume claim and the pod of one secondary, and clones the primary into the new server. The run succeeds when
+the server has that clone, is ONLINE, is in the cluster metadata and agrees with the primary's recent transactions.
 
-It refuses the primary, any risk to the quorum, and donors that differ from the primary. It also refuses a member that
+It refuses the primary, and any risk to the quorum. It also refuses a member that differs from the primary, that
 has transactions that the group lacks, or that does not respond, unless `accept` names that loss. A production cluster
 needs an approval. `dry-run` shows the plan.
 """

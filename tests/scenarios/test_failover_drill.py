@@ -246,9 +246,9 @@ def test_row_missing_on_a_secondary_is_reported_as_divergence_and_kept(platform:
         assert report["verdict"] == "FAIL" and report["sentence"].startswith("The members have diverged")
         assert [write["missing_on"] for write in report["diverged"]] == [[secondary.pod]]
         platform.run_schedule("reap")
-        for template in ("check-cluster", "backup"):
+        for template, phase in (("check-cluster", "Failed"), ("backup", "Succeeded")):
             done = platform.run(template, cluster=cluster)
-            assert done.phase == "Failed" and f"different test rows of run {name}" in platform.logs(done)
+            assert done.phase == phase and f"different test rows of run {name}" in platform.logs(done)
         platform.succeeds("backup", cluster=cluster, allow_diverged="true", server=secondary.pod)
         assert topology(platform, cluster).is_whole
     finally:

@@ -1,4 +1,4 @@
-"""Tests of rebuild-member on the local platform, with real servers that recover from the binary log and by cloning."""
+"""Tests of rebuild-member on the local platform, with real servers and the advice that leads to it."""
 
 from __future__ import annotations
 
@@ -18,10 +18,12 @@ from steps.core.errors import Temporary
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from tests.scenarios.cluster_health import lock_of, topology, wait_until_healthy
 from tests.scenarios.operator_changes import Changes
-from tests.scenarios.platform_run import Platform, wait_for
+from tests.scenarios.platform_run import Finished, Platform, wait_for
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
 ERRANT = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:1"
+SKIPPED = "bbbbbbbb-bbbb-bbbb-bbbb-bbbbbbbbbbbb:1"
+TABLE_SQL = "SELECT 1 FROM information_schema.tables WHERE table_schema = 'rebuilt'"
 
 
 def sql(platform: Platform, cluster: str, pod: str, *statements: str) -> list[tuple[Any, ...]]:
@@ -73,6 +75,14 @@ def kill_step(platform: Platform, run: str) -> None:
     """Delete a run's active pod without a grace period, to simulate a node failure."""
     (pod,) = platform.kube.all("pods", f"{WORKFLOW_LABEL}={run}", "status.phase=Running")
     platform.kube.delete("pods", pod["metadata"]["name"], grace_seconds=0)
+
+
+def follow_all(platform: Platform, run: Finished) -> list[Finished]:
+    runs = []
+    for entry in run.next:
+        runs.append(platform.follow(entry))
+        assert runs[-1].phase == "Succeeded", platform.logs(runs[-1])
+    return runs
 
 
 @pytest.fixture
@@ -129,10 +139,6 @@ def test_errant_transaction_is_refused_then_discarded_by_a_clone(platform: Platf
     primary, pod = roles(platform, demo)
     sql(platform, demo, primary, "INSERT INTO rebuilt.t VALUES (1)")
     wait_for(lambda: sql(platform, demo, pod, "SHOW SCHEMAS LIKE 'rebuilt'"), "the schema")
-    for member in topology(platform, demo).members:
-        newest = sql(platform, demo, member.pod, "FLUSH LOCAL BINARY LOGS", "SHOW BINARY LOGS")[-1][0]
-        purge = (f"PURGE BINARY LOGS TO '{newest}'", "SHOW BINARY LOGS")
-        wait_for(lambda: len(sql(platform, demo, member.pod, *purge)) == 1, "the purge")  # noqa: B023
     # Add the errant transaction right after leaving the group, because the operator rejoins a member within a second.
     errant = ("SET GLOBAL super_read_only = OFF", f"SET gtid_next = '{ERRANT}'", "CREATE SCHEMA errant")
     sql(platform, demo, pod, "STOP GROUP_REPLICATION", *errant)
@@ -142,7 +148,7 @@ def test_errant_transaction_is_refused_then_discarded_by_a_clone(platform: Platf
     assert refused.phase == "Failed" and refused.outputs["errant-gtids"] == ERRANT
     assert ERRANT in refused.outputs["plan"] and replaced(platform, before) == []
 
-    done = platform.succeeds("rebuild-member", cluster=demo, member=pod, accept="errant-transactions")
+    _, done = follow_all(platform, refused)
     print(refused.outputs["plan"], done.outputs["plan"], done.outputs["summary"], sep="\n")
     assert ERRANT in done.outputs["summary"] and topology(platform, demo).is_whole
     assert sql(platform, demo, pod, "SELECT state FROM performance_schema.clone_status") == [("Completed",)]
@@ -161,3 +167,54 @@ def test_hung_member_is_rebuilt_if_accepted(platform: Platform, demo: str, chang
     assert "does not respond" in done.outputs["summary"]
     assert replaced(platform, before) == [f"datadir-{pod}"] and topology(platform, demo).is_whole
     changes.assert_matches("rebuild-hung", since, pod)
+
+
+@pytest.mark.parametrize("on_primary", [False, True])
+def test_advice_of_a_comparison_keeps_the_unlogged_rows_of_the_primary(
+    platform: Platform, demo: str, table: None, on_primary: bool
+) -> None:
+    primary, secondary = roles(platform, demo)
+    pods = sorted(topology(platform, demo).views)
+
+    def unlogged(pod: str, *statements: str) -> None:
+        wait_for(lambda: sql(platform, demo, pod, TABLE_SQL), "the table")
+        read_only = f"SET GLOBAL super_read_only = {int(pod != primary)}"
+        sql(platform, demo, pod, "SET GLOBAL super_read_only = 0", "SET sql_log_bin = 0", *statements, read_only)
+
+    for pod in pods:
+        unlogged(pod, "INSERT INTO rebuilt.t VALUES (1), (2)")
+    sql(platform, demo, primary, "DELETE FROM rebuilt.t WHERE id = 2")  # A replay of the binary log fails here.
+    changes = ("INSERT INTO rebuilt.t VALUES (3)", "CREATE TABLE rebuilt.u (id INT PRIMARY KEY)")
+    unlogged(primary if on_primary else secondary, *changes)
+
+    assert len(follow_all(platform, platform.run("compare-members", cluster=demo))) == (4 if on_primary else 2)
+    assert [sql(platform, demo, pod, "TABLE rebuilt.t") for pod in pods] == [[(1,), (3,)] if on_primary else [(1,)]] * 3
+    assert platform.succeeds("compare-members", cluster=demo).next == []
+
+
+def test_two_diverged_secondaries_are_rebuilt_in_turn(platform: Platform, demo: str, table: None) -> None:
+    primary, _ = roles(platform, demo)
+    pods = [member.pod for member in topology(platform, demo).secondaries]
+    for pod in pods:  # The errant GTID keeps the operator from rejoining the member.
+        sql(platform, demo, pod, "STOP GROUP_REPLICATION", f"SET gtid_next = '{SKIPPED}'", "BEGIN", "COMMIT")
+    sql(platform, demo, primary, f"SET gtid_next = '{SKIPPED}'", "INSERT INTO rebuilt.t VALUES (1)")
+    wait_until_healthy(platform, demo)
+    for pod in pods:
+        platform.succeeds("rebuild-member", cluster=demo, member=pod, accept="divergence")
+        assert sql(platform, demo, pod, "TABLE rebuilt.t") == [(1,)]
+        wait_until_healthy(platform, demo)
+
+
+def test_restart_during_a_comparison_causes_no_difference(platform: Platform, demo: str, table: None) -> None:
+    primary, pod = roles(platform, demo)
+    sql(platform, demo, primary, f"INSERT INTO rebuilt.t VALUES {', '.join(['()'] * 3000)}")
+    readers = (
+        "SELECT 1 FROM performance_schema.metadata_locks WHERE object_type = 'BACKUP LOCK' AND lock_type = 'SHARED'"
+    )
+    with writes(platform, demo):
+        run = platform.submit("compare-members", cluster=demo, include="rebuilt", rate_limit=0.001)
+        wait_for(lambda: sql(platform, demo, pod, readers), "the read views")
+        platform.kube.delete("pods", pod)
+        done = platform.ended(run, 600)
+    assert "comparison-interrupted" in platform.logs(done)
+    assert done.outputs["verdict"] in ("equal", "incomplete") and not done.outputs["differences"]

@@ -26,18 +26,23 @@ from steps.backups.dumping.watchdog import SnapshotLost
 from steps.backups.encryption import Keyring
 from steps.backups.loading.unfinished import refuse_unfinished_restore
 from steps.backups.physical.monitor import DdlDelayed, DonorNeeded
+from steps.backups.status.divergence import find_diverged, write_receipt
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.name_pattern import PATTERNS, split_patterns
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.credentials import root_credentials
-from steps.cluster.divergence import compare_members
+from steps.cluster.divergence import as_member, compare_members
+from steps.cluster.health.read_facts import beyond_primary
 from steps.cluster.operator.accounts import names_in_secrets
 from steps.cluster.policy.declared import with_declared
+from steps.cluster.restarts.soundness import without
 from steps.cluster.spec.source import SourceSpec
-from steps.cluster.topology import QUEUES_SQL, Topology, read_topology
+from steps.cluster.topology import QUEUES_SQL, Topology, executed_gtids, read_topology
+from steps.cluster.waiting import ClusterSnapshot
+from steps.core.advice import submit
 from steps.core.declare import TargetOptions, option_field, parameter, step
-from steps.core.errors import BadParameters, Refused, Temporary
+from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import poll
@@ -104,8 +109,8 @@ class BackupOptions(TargetOptions):
     allow_diverged: bool = option_field(
         type=click.BOOL,
         default=False,
-        help="Take the backup even if the members have different data. You must also set `server` to a pod name or to "
-        "`primary`. The backup will not contain data that exists only on the other members.",
+        help="Back up the member in `server`, a pod name or `primary`, even if it has diverged or left the group. "
+        "Such a backup lacks data that only the other members have, and `latest` skips it.",
     )
 
     def check(self) -> None:
@@ -146,14 +151,9 @@ def backup(options: BackupOptions) -> BackupOutputs:
     cluster_spec = SourceSpec.of(with_declared(kube, resource)).to_json()
     topology = read_topology(kube, cluster, credentials=credentials)
     refuse_unfinished_restore(topology, credentials, resource, options.server or "")
-    comparison = compare_members(topology, credentials)
-    if comparison.differences and not options.allow_diverged:
-        raise Refused(
-            f"{cluster} was not backed up, because {comparison.summary()}. To back up one member's data, set "
-            "allow-diverged=true and server=POD. That backup will not contain data that only the other members "
-            "have, and point-in-time recovery from it may be wrong. Run check-cluster for the steps to repair the "
-            "cluster."
-        )
+    started = time.time()
+    snapshot = ClusterSnapshot(resource, kube.servers(cluster), [], topology)
+    topology, diverged = _readable_members(snapshot, credentials, options)
     bucket = Bucket.from_environment(connections=options.parallel + 4)
     try:
         if options.method == "operator":
@@ -185,7 +185,7 @@ def backup(options: BackupOptions) -> BackupOutputs:
             memory=options.memory,
             cluster_spec=cluster_spec,
             physical=options.method == PHYSICAL,
-            diverged=bool(comparison.differences),
+            diverged=diverged,
         )
         with fail_on_sigterm() if job.physical else nullcontext():
             manifest, seconds = back_up(job)
@@ -199,7 +199,43 @@ def backup(options: BackupOptions) -> BackupOutputs:
         raise
     finally:
         bucket.close()
+    if diverged and not (manifest.include or manifest.exclude):
+        try:
+            write_receipt(
+                kube, resource, manifest.pod, server=manifest.server, gtids=manifest.gtid_executed, at=started
+            )
+        except StepError as error:
+            log("warning-given", message=f"The backup is complete, but it may be advised again: {error}")
     return _outputs(manifest, seconds)
+
+
+def _readable_members(
+    snapshot: ClusterSnapshot, credentials: Credentials, options: BackupOptions
+) -> tuple[Topology, bool]:
+    """Return a topology of the members that may be read, and whether the backup must be marked as diverged."""
+    topology, pod = snapshot.topology, options.server or ""
+    online = {member.pod for member in topology.members if member.state == "ONLINE"}
+    if options.allow_diverged and pod in topology.views and pod not in online:
+        members = (*without(topology, [pod]).members, as_member(topology, snapshot.servers, pod))
+        return replace(topology, members=members), True
+    errant = {}
+    if primary := topology.primary:
+        for member in topology.secondaries:
+            with suppress(Temporary), session(primary.address, SERVER_PORT, credentials) as connection:
+                if member.pod in topology.views:
+                    gtids = executed_gtids(member.address, member.pod, credentials, 5)
+                    errant[member.pod] = beyond_primary(connection, gtids)
+    found = find_diverged(snapshot, credentials, errant, compare_members(topology, credentials))
+    if options.allow_diverged or not found.pods:
+        return topology, bool(found.pods)
+    problem = f"{topology.cluster} has diverged members: {found.summary()}"
+    if found.disputed:
+        raise Refused.because([problem, "it is unknown which side is right, so a backup needs allow-diverged=true"])
+    if pod in found.pods or (options.method == "operator" and online & found.pods.keys()):
+        advice = submit("backup", "Back up a member that has not diverged.", cluster=topology.cluster)
+        raise Refused.because([problem, "this backup could read such a member"], advice=[advice])
+    log("warning-given", message=f"{problem}. The backup reads another member.")
+    return without(topology, found.pods), False
 
 
 def _outputs(manifest: Manifest, seconds: float) -> BackupOutputs:

@@ -40,6 +40,8 @@ class State:
         different: Number of tables that differ.
         undecided: Whether some difference has no majority.
         skipped: The reason for each member or table that was not compared completely.
+        differing: UUIDs of the servers that differ from the primary.
+        disputed: Whether the primary lacks a majority for a difference, other than rows that the others merely lack.
     """
 
     workflow: str
@@ -56,6 +58,8 @@ class State:
     minority: list[str] = field(default_factory=list)
     undecided: bool = False
     skipped: dict[str, str] = field(default_factory=dict)
+    differing: list[str] = field(default_factory=list)
+    disputed: bool = False
 
     @classmethod
     def resume(cls, text: str, workflow: str) -> State:
@@ -97,18 +101,16 @@ class State:
         return self.lines[-1]
 
     def summary(self, cluster: str, members: list[str], primary: str, namespace: str = "") -> str:
-        """Return the verdict and the next steps. The text has no keys, because notifications repeat it."""
+        """Return the verdict. The text has no keys, because notifications repeat it."""
         sentences = []
         if self.different:
             sentences.append(
                 f"The members of {cluster} differ in {counted(self.different, 'table')}: {join_names(self.names, 5)}."
             )
             sentences.append(self._describe_minority(members, primary))
-            target = f"-n {namespace} -p cluster={cluster}" if namespace else f"-p cluster={cluster}"
-            sentences += _repair_steps(target, members, primary)
         if self.skipped:
             reasons = join_names([f"{name} ({reason})" for name, reason in self.skipped.items()], 5)
-            sentences.append(f"Not compared completely: {reasons}. Run check-cluster, and then compare again.")
+            sentences.append(f"Not compared completely: {reasons}.")
         compared = f"{counted(self.tables, 'table')} with {counted(self.rows, 'row')}"
         return " ".join(sentences) or f"{', '.join(members)} have the same data in {compared}."
 
@@ -119,26 +121,3 @@ class State:
         names = ", ".join(f"{pod} (the primary)" if pod == primary else pod for pod in self.minority)
         doubt = " Clients saw the primary's data, so the majority may be wrong." if primary in self.minority else ""
         return f"In the minority: {names}.{doubt}"
-
-
-def _repair_steps(target: str, members: list[str], primary: str) -> list[str]:
-    """Return the steps that end a difference. A restore is logged, so its rows reach every current and future member.
-
-    Args:
-        target: The options of `tiphys submit` that select the cluster.
-    """
-    # The primary is last, so that `backup=latest` selects the data that clients saw.
-    pods = sorted(members, key=lambda pod: pod == primary)
-    backups = ", then ".join(f"`tiphys submit backup {target} -p server={pod} -p allow-diverged=true`" for pod in pods)
-    return [
-        "Do not use rebuild-member: it may replay the binary log, which can repeat the difference and loses the "
-        "member's unlogged rows in every table.",
-        f"(1) Stop the writes to these tables, and save each member's rows: {backups}.",
-        "(2) Read the listed rows on each member, and decide which member is correct.",
-        "(3) If any member lacks a schema or table, first run its CREATE statement with IF NOT EXISTS on the primary.",
-        "(4) Restore the tables from the correct member's backup. Rows that this backup lacks then remain only in the "
-        "other backups and in the old tables, which move to SCHEMA__before_ID: "
-        f"`tiphys submit restore {target} -p backup=BACKUP -p tables=TABLES -p replace=true`.",
-        "(5) Copy any rows that you need from the old tables. Then drop SCHEMA__before_ID, which deletes them, and "
-        "compare again.",
-    ]

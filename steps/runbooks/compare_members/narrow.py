@@ -16,9 +16,11 @@ from steps.runbooks.compare_members.findings import Groups, group_members
 from steps.runbooks.compare_members.views import Views
 
 Key = tuple[Value, ...]
+Difference = tuple[str, Groups, list[str]]
+"""A description, the groups of members that agree, and the pods that lack the rows."""
 
 
-def narrow(views: Views, table: TableSource, keys: KeyRange, sums: Mapping[str, Checksum]) -> list[tuple[str, Groups]]:
+def narrow(views: Views, table: TableSource, keys: KeyRange, sums: Mapping[str, Checksum]) -> list[Difference]:
     """Describe the differences in a range. If its rows cannot be listed by key, describe the range as a whole."""
 
     def read_hashes(connection: Connection) -> dict[Key, int]:
@@ -28,13 +30,14 @@ def narrow(views: Views, table: TableSource, keys: KeyRange, sums: Mapping[str, 
 
     if table.key and all(map(can_split_by, table.key)) and max(each.rows for each in sums.values()) <= 2 * MAX_ROWS:
         found = [
-            (describe_rows(table.key, run, missing), groups)
+            (describe_rows(table.key, run, missing), groups, missing)
             for run, groups, missing in differing_runs(views.each(read_hashes))
         ]
         if found:
             return found
     counts = ", ".join(f"{each.rows:,} on {pod}" for pod, each in sorted(sums.items()))
-    return [(f"rows differ in {keys.condition(table.key) or 'the table'}, which has {counts}", group_sums(sums))]
+    empty = [pod for pod, each in sums.items() if not each.rows]
+    return [(f"rows differ in {keys.condition(table.key) or 'the table'}, which has {counts}", group_sums(sums), empty)]
 
 
 def group_sums(sums: Mapping[str, Checksum]) -> Groups:

@@ -2,19 +2,27 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import json
+import time
+import zlib
+from dataclasses import asdict, dataclass
 from functools import partial
 
 import click
 
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
+from steps.backups.status.divergence import diverged_findings
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.name_pattern import PATTERNS, NamePattern, quote_if_needed, split_patterns, suggestion
 from steps.cluster import client
 from steps.cluster import options as shared
 from steps.cluster.credentials import root_credentials
+from steps.cluster.different_rows import ANNOTATION, DifferentRows
+from steps.cluster.divergence import MemberComparison
 from steps.cluster.topology import Member, read_topology
+from steps.cluster.waiting import read_cluster
+from steps.core.advice import submit
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, FoundCritical, FoundWarning, Refused
 from steps.core.log import log, progress
@@ -81,8 +89,8 @@ def compare_members(options: CompareMembersOptions) -> CompareMembersOutputs:
     if options.dry_run:
         return CompareMembersOutputs("", "", "", plan)
 
-    def store(text: str | None) -> None:
-        kube.patch_cluster(cluster, {"metadata": {"annotations": {PROGRESS: text}}})
+    def store(annotations: dict[str, str | None]) -> None:
+        kube.patch_cluster(cluster, {"metadata": {"annotations": annotations}})
 
     state = State.resume(resource.annotations.get(PROGRESS, ""), options.workflow)
     if state.table:
@@ -90,16 +98,42 @@ def compare_members(options: CompareMembersOptions) -> CompareMembersOutputs:
     with progress("rows compared", sum(tables.values()) - state.rows, "rows") as bar:
         limiter = RateLimiter(options.rate_limit * 1e6)
         members = compare(
-            topology, credentials, selection, state, limiter=limiter, bar=bar, save=lambda: store(state.to_json())
+            topology,
+            credentials,
+            selection,
+            state,
+            limiter=limiter,
+            bar=bar,
+            save=lambda: store({PROGRESS: state.to_json()}),
         )
-    if PROGRESS in kube.cluster(cluster).annotations:
-        store(None)
+    resource = kube.cluster(cluster)
+    record = _record(DifferentRows.of(resource), state, members, f"{options.include or ''} {options.exclude or ''}")
+    if record or {PROGRESS, ANNOTATION} & resource.annotations.keys():
+        store({PROGRESS: None, ANNOTATION: record})
     summary = state.summary(cluster, sorted(member.pod for member in members), members[0].pod, namespace)
     log("comparison-finished", verdict=state.verdict, tables=state.tables, rows=state.rows, summary=summary)
     outputs = CompareMembersOutputs(state.verdict, ",".join(state.minority), "\n".join(state.lines), plan)
     if state.verdict != EQUAL:
-        raise (FoundCritical if state.different else FoundWarning)(summary, outputs)
+        findings = diverged_findings(
+            kube, read_cluster(kube, cluster, credentials), credentials, {}, MemberComparison()
+        )
+        advice = [each for finding in findings for each in finding.advice]
+        advice = advice or [submit("check-cluster", "Find out why the comparison is incomplete.", cluster=cluster)]
+        raise (FoundCritical if state.different else FoundWarning)(summary, outputs, advice)
     return outputs
+
+
+def _record(earlier: DifferentRows, state: State, members: list[Member], selection: str) -> str | None:
+    """Return the new annotation. It keeps earlier differences unless this run has compared their tables again."""
+    selection = selection.strip()
+    kept = earlier if state.skipped or selection not in ("", earlier.selection) else DifferentRows()
+    if not state.differing:
+        return json.dumps(asdict(kept)) if kept.servers else None
+    servers = {member.id: False for member in members} | kept.servers | dict.fromkeys(state.differing, True)
+    digest = zlib.crc32(repr(state.lines).encode())
+    since = earlier.since if digest == earlier.digest else time.time()
+    record = DifferentRows(servers, state.disputed or kept.disputed, since, digest, "" if kept.servers else selection)
+    return json.dumps(asdict(record))
 
 
 def _selected_tables(members: list[Member], credentials: Credentials, selection: Selection) -> dict[Table, int]:

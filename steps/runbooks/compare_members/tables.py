@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from functools import partial
 
@@ -18,7 +18,7 @@ from steps.core.errors import StepError, Temporary
 from steps.core.log import Progress, log
 from steps.core.polling import now
 from steps.core.rate_limit import RateLimiter
-from steps.runbooks.compare_members.findings import MAX_TABLE_LINES, Groups, State, group_members
+from steps.runbooks.compare_members.findings import MAX_TABLE_LINES, Groups, State, group_members, minority_of
 from steps.runbooks.compare_members.narrow import group_sums, narrow
 from steps.runbooks.compare_members.views import Views
 
@@ -90,7 +90,7 @@ class Batch:
             try:
                 if missing := sorted(pod for pod, tables in listed.items() if table not in tables):
                     groups = group_members({pod: pod in missing for pod in listed})
-                    self._report(f"the table is missing on {', '.join(missing)}", groups)
+                    self._report(f"the table is missing on {', '.join(missing)}", groups, missing)
                 elif self._has_same_definition(table, collations):
                     yield from self._compare_rows(read_table(self.views.primary, table))
             except (mysql.connector.Error, StepError) as error:
@@ -123,9 +123,13 @@ class Batch:
             sums = self.views.each(partial(read_checksum, table=table, keys=keys))
             if len(groups := group_sums(sums)) > 1:
                 self._require_confirmation()
-                is_listed = state.table_lines <= MAX_TABLE_LINES
-                for what, sides in narrow(self.views, table, keys, sums) if is_listed else [("", groups)]:
-                    self._report(what, sides)
+                # Beyond the listed differences, single rows matter only if they could put the primary in doubt.
+                is_settled = state.disputed or self._has_majority(groups)
+                if state.table_lines > MAX_TABLE_LINES and is_settled:
+                    self._report("", groups)
+                else:
+                    for difference in narrow(self.views, table, keys, sums):
+                        self._report(*difference)
             largest = max(sums.values(), key=lambda each: each.size)
             walker.add(largest)
             state.rows += largest.rows
@@ -140,7 +144,15 @@ class Batch:
         if self.state.suspect != self.state.table:
             raise _Unconfirmed
 
-    def _report(self, what: str, groups: Groups) -> None:
+    def _has_majority(self, groups: Groups) -> bool:
+        return self.views.readers[0].member.pod in groups[0] and bool(minority_of(groups))
+
+    def _report(self, what: str, groups: Groups, missing: Collection[str] = ()) -> None:
         self._require_confirmation()
+        members = [reader.member for reader in self.views.readers]
+        agreeing = next(group for group in groups if members[0].pod in group)
+        others = [member for member in members if member.pod not in agreeing]
+        self.state.differing = sorted({*self.state.differing, *(member.id for member in others)})
+        self.state.disputed |= not (self._has_majority(groups) or all(member.pod in missing for member in others))
         if line := self.state.add(what, groups):
             log("difference-found", difference=line)

@@ -6,11 +6,12 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.divergence import ADVICE, MemberComparison
-from steps.cluster.health.outage import Outage, repair_command
+from steps.cluster.divergence import MemberComparison
+from steps.cluster.health.outage import Outage
 from steps.cluster.options import accepted_findings
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.topology import Member, Topology
+from steps.core.advice import Advice, Risk, submit
 from steps.core.errors import BadParameters
 from steps.core.report.text import DRY_RUN, counted_or_no
 
@@ -42,6 +43,7 @@ class Facts:
         donor_comparison: Result of comparing the possible donors with each other.
         own_comparison: Result of comparing the member with the primary.
         outage: The reasons why the operator cannot restore the group, if it has no quorum.
+        diverged: Other ONLINE pods whose recent transactions differ from the primary's.
     """
 
     topology: Topology
@@ -56,6 +58,17 @@ class Facts:
     donor_comparison: MemberComparison = field(default_factory=MemberComparison)
     own_comparison: MemberComparison = field(default_factory=MemberComparison)
     outage: Outage = field(default_factory=Outage)
+    diverged: Collection[str] = ()
+
+    @property
+    def donor(self) -> str:
+        """The pod to clone. Only the primary is known to have the unlogged rows that clients see."""
+        return self.topology.primary.pod if self.topology.primary else ""
+
+    @property
+    def unsound(self) -> list[str]:
+        """The other ONLINE pods whose binary log the new server must not read."""
+        return sorted({*self.diverged, *(pod for pod, gtids in self.errant.items() if gtids)} - {self.pod})
 
     @property
     def own_errant(self) -> GtidSet:
@@ -99,12 +112,12 @@ def parse_accepted(accept: str | None) -> frozenset[str]:
 
 
 def donors(topology: Topology, pod: str) -> tuple[Member, ...]:
-    """Return all ONLINE members other than `pod`. MySQL may choose any of them as the donor for `pod`."""
+    """Return all ONLINE members other than `pod`. After its clone, `pod` may catch up from any of them."""
     return tuple(member for member in topology.members if member.state == "ONLINE" and member.pod != pod)
 
 
 def refusals(facts: Facts, accepted: Collection[str], planned: GtidSet | None = None) -> list[str]:
-    """Return all reasons to refuse the rebuild. Each reason ends with a suggested action.
+    """Return all reasons to refuse the rebuild.
 
     Args:
         planned: The errant transactions listed in the plan, or None if there is no plan yet. The `accept` parameter
@@ -112,8 +125,12 @@ def refusals(facts: Facts, accepted: Collection[str], planned: GtidSet | None = 
     """
     if reason := _role_refusal(facts):
         return [*facts.obstacles, reason]
-    reasons = [*facts.obstacles, *_quorum_refusals(facts, accepted), *_donor_refusals(facts)]
-    reasons += [f"{loss}: {_remedy(name, facts)}" for name, loss in losses(facts).items() if name not in accepted]
+    reasons = [*facts.obstacles, *_quorum_refusals(facts, accepted)]
+    if facts.unsound and DIVERGENCE not in accepted:
+        reasons.append(f"{_describe_unsound(facts)}, which needs accept={DIVERGENCE}")
+    reasons += [
+        f"{loss}, so the rebuild needs accept={name}" for name, loss in losses(facts).items() if name not in accepted
+    ]
     if ERRANT in accepted and planned is not None and (later := facts.own_errant - planned):
         reasons.append(
             f"{facts.pod} has {describe_gtids(later)} that the group lacks and the plan did not name: stop the client "
@@ -138,9 +155,10 @@ def losses(facts: Facts) -> dict[str, str]:
 
 
 def scope(facts: Facts) -> list[str]:
-    """Return what an approval covers. The donors may change, because they must all agree with the primary."""
+    """Return what an approval covers. The donor may change, because it is always the primary."""
     kinds = [*losses(facts), *([NEWER_DATA] if facts.may_lose_newer_data else [])]
-    return [f"the deletion of {facts.claim}", *(f"the loss accept={kind} on {facts.pod}" for kind in kinds)]
+    stops = [f"the removal of {pod} from the group" for pod in facts.unsound]
+    return [f"the deletion of {facts.claim}", *stops, *(f"the loss accept={kind} on {facts.pod}" for kind in kinds)]
 
 
 def describe_gtids(gtids: GtidSet) -> str:
@@ -153,25 +171,23 @@ def describe_plan(facts: Facts, *, dry_run: bool) -> str:
     """Describe a rebuild that passed the safety checks."""
     topology, pod = facts.topology, facts.pod
     member = topology.member_in_pod(pod)
-    remaining = facts.remaining
+    remaining = [each for each in facts.remaining if each not in facts.unsound]
     action = f"rebuild {pod} ({member.state if member else 'not in the group'}) of {topology.cluster}"
     lines = [
         f"{DRY_RUN} This would {action}" if dry_run else action,
         f"1. delete the claim {facts.claim} with its data, then the pod {pod}",
-        f"2. wait until the operator has added the new server, which replays the binary log of "
-        f"{' or '.join(remaining)}, or clones one of them",
-        "3. check that it is ONLINE, is in the metadata and agrees with the primary",
+        f"2. clone the primary {facts.donor} into the new server, and wait until the operator has added it",
+        "3. check that it has that clone, is ONLINE, is in the metadata and agrees with the primary",
         f"group: {topology.summary()}",
         f"meanwhile: {len(remaining)} ONLINE, which can tolerate {counted_or_no((len(remaining) - 1) // 2, 'failure')}",
     ]
     if len(remaining) > 1:
-        lines.append(f"donors: {facts.donor_comparison.summary()}")
+        lines.append(f"other members: {facts.donor_comparison.summary()}")
     discarded = [f"accepted loss: {loss}" for loss in losses(facts).values()]
     lines += discarded or [f"{pod} has no GTID that the group lacks"]
-    lines.append(
-        f"warning: a replay omits rows that were written with sql_log_bin=0, even if every member has them; to keep "
-        f"such rows of {pod}, first run backup with server={pod} and allow-diverged=true"
-    )
+    lines.append(f"warning: rows that were written only on {pod} with sql_log_bin=0 are lost")
+    if facts.unsound:
+        lines.append(f"warning: {_describe_unsound(facts)}")
     if facts.own_comparison.skipped:
         lines.append(f"warning: the recent transactions of {pod} could not be compared with the primary's")
     if facts.claim_deleted:
@@ -179,10 +195,17 @@ def describe_plan(facts: Facts, *, dry_run: bool) -> str:
     return "\n  ".join(lines)
 
 
-def _remedy(name: str, facts: Facts) -> str:
-    if name == UNREACHABLE:
-        return f"start the server or take a snapshot of {facts.claim}, or set accept={name} to delete it unchecked"
-    return f"save the data if you need it, then set accept={name} to discard it"
+def preparation(facts: Facts) -> list[Advice]:
+    """Advise the run that must precede a refused rebuild. The diagnosis gives the advice for a broken cluster."""
+    topology, pod, cluster = facts.topology, facts.pod, facts.topology.cluster
+    if sum(member.role == "PRIMARY" for member in topology.members) > 1:
+        reason = f"{pod} can be rebuilt only in single-primary mode."
+        return [submit("set-topology", reason, Risk.DOWNTIME, cluster=cluster, mode="single-primary")]
+    if topology.is_whole and topology.expected == 2:
+        return [submit("scale-cluster", f"The rebuild of {pod} needs two other members.", cluster=cluster, servers=3)]
+    if pod == facts.donor and topology.secondaries:
+        return [submit("switch-primary", f"{pod} can be rebuilt only as a secondary.", Risk.DOWNTIME, cluster=cluster)]
+    return []
 
 
 def _role_refusal(facts: Facts) -> str:
@@ -190,15 +213,14 @@ def _role_refusal(facts: Facts) -> str:
     if topology.expected == 1:
         return f"{topology.cluster} has only one server, so there is no member to copy from: restore a backup instead"
     if sum(member.role == "PRIMARY" for member in topology.members) > 1:
-        return "the group is in multi-primary mode: run set-topology with mode=single-primary first"
+        return "the group is in multi-primary mode"
     if topology.primary is None or topology.primary.pod not in topology.views:
-        election = f"wait a minute for the election; if there is still none, run: {repair_command(topology.cluster)}"
         return (
             f"the group has no primary that responds ({topology.summary()}), so {pod} may hold the latest data: "
-            f"{election if topology.quorum else facts.outage.advice(topology.cluster)}"
+            f"{'wait for the election' if topology.quorum else facts.outage.advice(topology.cluster)}"
         )
     if topology.primary.pod == pod:
-        return f"{pod} is the primary: run switch-primary first"
+        return f"{pod} is the primary"
     view = topology.views.get(pod)
     if view and view.writable and any(member.id == view.own_id and member.role == "PRIMARY" for member in view.group):
         return f"{pod} considers itself a primary, and clients may be writing to it: run check-cluster"
@@ -215,7 +237,7 @@ def _quorum_refusals(facts: Facts, accepted: Collection[str] = ()) -> list[str]:
     if topology.member_in_pod(pod) is not None:
         if len(remaining) >= majority:
             return []
-        remedy = "run scale-cluster with servers=3 first" if topology.expected < 3 else "repair the other members first"
+        remedy = "add a server first" if topology.expected < 3 else "repair the other members first"
         return [
             f"the quorum would be at risk, because only {len(remaining)} of {topology.expected} servers would remain "
             f"ONLINE and {majority} are required: {remedy}"
@@ -235,17 +257,8 @@ def _instability(member: Member, facts: Facts) -> str:
     return "is being deleted" if member.pod in facts.leaving else "does not respond"
 
 
-def _donor_refusals(facts: Facts) -> list[str]:
-    """Return refusals if any possible donor differs from the primary, because MySQL picks the donor at random."""
-    reasons = [
-        f"{pod} could be the donor and would pass on {describe_gtids(gtids)} that the primary lacks: rebuild {pod} "
-        "first, or, if several members have such transactions, run STOP GROUP_REPLICATION on each of them first"
-        for pod, gtids in sorted(facts.errant.items())
-        if pod != facts.pod and gtids
-    ]
-    if differences := facts.donor_comparison.differences:
-        reasons.append(
-            f"the possible donors have diverged, and {facts.pod} could copy the wrong one: {'; '.join(differences)}. "
-            f"To repair the cluster, {ADVICE}"
-        )
-    return reasons
+def _describe_unsound(facts: Facts) -> str:
+    return (
+        f"the transactions of {' and '.join(facts.unsound)} differ from the primary's and could reach {facts.pod}, so "
+        "Group Replication must be stopped there"
+    )

@@ -12,7 +12,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, sess
 from steps.clients.mysql.held_gtids import held_gtids
 from steps.cluster.client import Kube
 from steps.cluster.config import partial_revokes
-from steps.cluster.divergence import ADVICE, MemberComparison, compare_members
+from steps.cluster.divergence import MemberComparison, compare_members
 from steps.cluster.operator.cloned_servers import ClonedServers
 from steps.cluster.operator.old_volumes import claim_of
 from steps.cluster.operator.registered import INSTANCES_SQL
@@ -23,6 +23,7 @@ from steps.cluster.waiting import ClusterSnapshot, wait_until
 from steps.core.errors import StepError, Temporary, VerdictFail
 from steps.core.polling import now, poll
 from steps.runbooks.rebuild_member import volume
+from steps.runbooks.rebuild_member.clone import Clone
 from steps.runbooks.rebuild_member.plan import NAME, describe_gtids
 from steps.runbooks.rebuild_member.survey import missing_on
 
@@ -48,7 +49,15 @@ def stale_rows(rows: Iterable[Sequence[str]], member: Member, old_uuid: str) -> 
 
 
 def wait_for_member(
-    kube: Kube, cluster: str, pod: str, credentials: Credentials, *, claim_uid: str, old_uuid: str, seconds: float
+    kube: Kube,
+    cluster: str,
+    pod: str,
+    credentials: Credentials,
+    *,
+    claim_uid: str,
+    old_uuid: str,
+    seconds: float,
+    clone: Clone | None = None,
 ) -> Topology:
     """Wait until a server on a new volume is ONLINE, has caught up and has replaced the old one in the metadata.
 
@@ -64,24 +73,27 @@ def wait_for_member(
             # Poll once more after the old volume claim has disappeared, to get a fresh snapshot.
             replaced = volume.old_claim(kube, pod, claim_uid) is None
             return f"{pod} is starting" if replaced else f"the old claim {claim_of(pod)} has not been removed yet"
-        cloned.replace_forgotten(snapshot)
-        if missing := why_not_rejoined(snapshot, ServerInstance(pod), Method.POD, credentials):
-            return missing
-        primary, member = _primary_and_member(snapshot.topology, pod)
-        if member.id == old_uuid:
+        if (view := snapshot.topology.views.get(pod)) and view.own_id == old_uuid:
             raise StepError(
                 f"{pod} has a new claim but still reports its old server UUID {old_uuid}, so its old data was not "
                 "erased. Check how the storage class provisions volumes, and whether the claim template sets "
                 "volumeName or dataSource."
             )
+        # Check this on every poll, because the operator can clone another member while it adds the server.
+        if clone and (missing := clone.advance(snapshot)):
+            return missing
+        cloned.replace_forgotten(snapshot)
+        if missing := why_not_rejoined(snapshot, ServerInstance(pod), Method.POD, credentials):
+            return missing
+        primary, member = _primary_and_member(snapshot.topology, pod)
         with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
             stale = stale_rows(query(connection, INSTANCES_SQL), member, old_uuid)
         return f"the cluster metadata still lists the old server of {pod} ({', '.join(stale)})" if stale else ""
 
     goal = f"{cluster}: {pod} is ONLINE on a new volume and in the metadata"
     advice = (
-        "The operator keeps trying to add the member. Check the pod's events and the operator's log, and run "
-        f"check-cluster later. A new run of {NAME} would delete the new volume and start over."
+        "The member may lack unlogged rows. Check the pod's events and the operator's log, and run "
+        f"compare-members later. A new run of {NAME} would delete the new volume and start over."
     )
     return wait_until(
         kube, cluster, credentials, unmet, what=goal, deadline=now() + seconds, interval=LOOK_SECONDS, advice=advice
@@ -110,16 +122,16 @@ def verify(topology: Topology, pod: str, credentials: Credentials) -> MemberComp
     primary, member = _primary_and_member(topology, pod)
     failure = f"{pod} was rebuilt and is ONLINE, so Routers send reads to it, but"
     if errant := missing_on(primary, held_gtids(member.address, pod, credentials), credentials):
-        raise VerdictFail(
-            f"{failure} it has {describe_gtids(errant)} that the primary lacks. Run check-cluster to see whether "
-            f"other members also have these transactions, and run {NAME} for each such member."
-        )
+        raise VerdictFail(f"{failure} it has {describe_gtids(errant)} that the primary lacks.")
     for _ in poll(COMPARE_SECONDS, interval=5.0):
-        comparison = compare_members(topology, credentials)
+        comparison = compare_members(Topology(topology.cluster, 2, (primary, member)), credentials)
         if comparison.differences:
-            raise VerdictFail(f"{failure} {comparison.summary()}. To repair the cluster, {ADVICE}.")
+            raise VerdictFail(f"{failure} {comparison.summary()}.")
         if {pod, primary.pod} <= set(comparison.compared):
             return comparison
+        with session(member.address, SERVER_PORT, credentials, what=pod) as connection:
+            if query(connection, "SELECT GTID_SUBSET(@@global.gtid_executed, @@global.gtid_purged)")[0][0]:
+                return MemberComparison(skipped=[f"{pod} (it has applied no transaction since its clone)"])
     raise StepError(
         f"{failure} it could not be compared with the primary: {comparison.summary()}. Run check-cluster after the "
         "cluster has committed a transaction."

@@ -6,18 +6,22 @@ from dataclasses import dataclass, replace
 
 import click
 
+from steps.backups.status.divergence import backup_advice, rebuild_advice
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster import options as shared
 from steps.cluster.locks.record import SUSPENDED
 from steps.cluster.locks.waiting_rollback import after_rebuild
 from steps.cluster.policy import approved_plan
+from steps.cluster.topology import read_topology
+from steps.core.advice import Advice
 from steps.core.declare import option, option_field, parameter, step
-from steps.core.errors import BadParameters, Refused, StepError
+from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.orchestration.frame.change import Change, Decision, Plan
 from steps.runbooks.rebuild_member import plan as rules
 from steps.runbooks.rebuild_member import result, survey, volume
+from steps.runbooks.rebuild_member.clone import Clone
 from steps.runbooks.rebuild_member.runbook import RUNBOOK
 
 MEMBER = Text("a pod name or an ordinal", "a-z0-9.-", 253, first="a-z0-9", last="a-z0-9", example="orders-db-2")
@@ -39,7 +43,8 @@ accept_option = option(
     type=ACCEPT,
     default=None,
     help="Losses to accept, separated by commas. errant-transactions: discard the member's transactions that the "
-    "group lacks. divergence: discard transactions that have the same GTID as on the primary but different content. "
+    "group lacks. divergence: discard rows and transactions that differ from the primary's, and take other members "
+    "with such transactions out of the group. "
     "unreachable: delete the data of a member that does not respond, without checking it. "
     "newer-data: go on although most servers do not respond and may be ahead of the group, as after repair-cluster.",
 )
@@ -130,24 +135,31 @@ class Rebuild(Change[RebuildOptions, RebuildMemberOutputs]):
         return []
 
     def refusal(self, plan: Plan, outputs: object) -> StepError:
+        plan.advice = self._advice()
         if not self.facts.claim_deleted:
             return super().refusal(plan, outputs)
         unfinished = volume.unfinished_message(self.cluster, self.pod)
-        return Refused(f"Refused to delete the pod: {'; '.join(plan.refusals)}. {unfinished}", outputs=outputs)
+        return Refused(f"Refused to delete the pod: {'; '.join(plan.refusals)}. {unfinished}", outputs, plan.advice)
 
     def apply(self) -> None:
         if self.is_deleted:
             log("run-resumed", member=self.pod, why="the planned claim was already deleted, so nothing more is deleted")
         else:
             self._check_and_delete()
+        state = self.held.lock.previous_state
+        primary = None if state.get("donor") else read_topology(self.kube, self.cluster).primary
+        self.donor = primary.pod if primary else str(state.get("donor") or "")
+        if self.donor in ("", self.pod):
+            raise Temporary(f"{self.cluster} has no primary that {self.pod} could clone.")
         self.topology = result.wait_for_member(
             self.kube,
             self.cluster,
             self.pod,
             self.credentials,
             claim_uid=self.claim_uid,
-            old_uuid=str(self.held.lock.previous_state.get("server_uuid") or ""),
+            old_uuid=str(state.get("server_uuid") or ""),
             seconds=self.seconds,
+            clone=Clone(self.kube, self.credentials, self.pod, self.donor, state.get("unsound") or ()),
         )
         result.copy_partial_revokes(self.topology, self.pod, self.credentials)
 
@@ -157,7 +169,7 @@ class Rebuild(Change[RebuildOptions, RebuildMemberOutputs]):
         self.lines = [
             f"{self.cluster}: {self.pod} is ONLINE on a new volume and in the metadata as {self.server_uuid}",
             f"group: {self.topology.summary()}",
-            f"{self.pod} has caught up, and has no GTID that the primary lacks",
+            f"{self.pod} has a completed clone of {self.donor}, has caught up, and has no GTID that the primary lacks",
             f"{comparison.summary()}; table contents were not compared",
             *(f"accepted loss: {loss}" for loss in self.held.lock.previous_state.get("losses") or []),
         ]
@@ -182,6 +194,17 @@ class Rebuild(Change[RebuildOptions, RebuildMemberOutputs]):
             plan=decision.text,
         )
 
+    def _advice(self) -> list[Advice]:
+        facts = self.facts
+        if rules.refusals(facts, rules.ACCEPTABLE):
+            return rules.preparation(facts)
+        losses = [*rules.losses(facts), *([rules.NEWER_DATA] if facts.may_lose_newer_data else [])]
+        backup = backup_advice(self.kube, self.resource, facts.topology, self.pod, str(facts.own_errant))
+        rebuild = rebuild_advice(self.cluster, self.pod, *self.accepted, *losses)
+        if facts.may_lose_newer_data:
+            rebuild = replace(rebuild, reason=f"{rebuild.reason} They may include the latest acknowledged writes.")
+        return [*backup, rebuild] if losses else []
+
     def _read_facts(self) -> rules.Facts:
         return survey.read_facts(self.kube, self.cluster, self.pod, self.workflow, self.credentials, self.planned)
 
@@ -189,13 +212,19 @@ class Rebuild(Change[RebuildOptions, RebuildMemberOutputs]):
         """Repeat the checks under the lock, because the group may have changed during the slow comparison."""
         earlier = self.facts
         facts = self.facts = replace(
-            self._read_facts(), donor_comparison=earlier.donor_comparison, own_comparison=earlier.own_comparison
+            self._read_facts(),
+            donor_comparison=earlier.donor_comparison,
+            own_comparison=earlier.own_comparison,
+            diverged=earlier.diverged,
         )
         if reasons := rules.refusals(facts, self.accepted, self.planned):
             raise self.refusal(Plan(refusals=reasons), None)
+        if facts.donor != earlier.donor:
+            raise Temporary(f"{facts.donor} became the primary during the checks, so they must be repeated.")
         approved_plan.require_covered(rules.scope(facts))
         old_uuid = facts.server_uuid or earlier.server_uuid
-        self.held.save({"server_uuid": old_uuid, "losses": list(rules.losses(facts).values())})
+        losses = list(rules.losses(facts).values())
+        self.held.save({"server_uuid": old_uuid, "losses": losses, "donor": facts.donor, "unsound": facts.unsound})
         volume.delete(self.kube, self.cluster, self.pod, self.claim_uid)
 
 
@@ -210,7 +239,7 @@ def rebuild_preflight(options: RebuildPreflightOptions) -> RebuildPreflightOutpu
 
 @step(RUNBOOK.name, "change")
 def rebuild_member(options: RebuildMemberOptions) -> RebuildMemberOutputs:
-    """Delete a member's claim and pod, and wait until its replacement is ONLINE and agrees with the primary.
+    """Delete a member's claim and pod, clone the primary into its replacement, and wait until that is ONLINE.
 
     A retry uses the state of the PersistentVolumeClaim to determine how far the rebuild got. It is therefore safe even
     if the cluster lock has been released.

@@ -9,7 +9,8 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import held_gtids
 from steps.cluster.client import Kube
-from steps.cluster.divergence import MemberComparison, compare_members
+from steps.cluster.different_rows import DifferentRows
+from steps.cluster.divergence import MemberComparison, as_member, compare_members
 from steps.cluster.health.read_facts import beyond_primary
 from steps.cluster.health.read_outage import read_outage
 from steps.cluster.locks.hold import lock_refusals
@@ -70,20 +71,23 @@ def read_facts(
 def with_comparisons(kube: Kube, facts: Facts, credentials: Credentials) -> Facts:
     """Return `facts` with the results of two comparisons of recent transactions.
 
-    The possible donors are compared with each other, and the member to rebuild is compared with the primary.
+    The other members are compared with each other, and the member to rebuild is compared with the primary.
     """
     topology, pod = facts.topology, facts.pod
     primary = topology.primary
     if primary is None or primary.pod == pod:
         return facts
     facts = replace(facts, donor_comparison=_compare(topology, donors(topology, pod), credentials))
+    if facts.donor_comparison.differences:
+        others = [each for each in topology.secondaries if each.pod != pod]
+        diverged = [each.pod for each in others if _compare(topology, (primary, each), credentials).differences]
+        facts = replace(facts, diverged=diverged or [each.pod for each in others])
     if facts.silence:
         return facts
-    # Take the member's address from its pod, because the member may have left the group.
-    # A server's binary log is readable even if the server is outside the group.
-    address = server_addresses(kube.servers(topology.cluster)).get(pod, "")
-    own = replace(primary, id=topology.views[pod].own_id, role="", pod=pod, address=address)
-    return replace(facts, own_comparison=_compare(topology, (primary, own), credentials))
+    own = _compare(topology, (primary, as_member(topology, kube.servers(topology.cluster), pod)), credentials)
+    if pod in DifferentRows.of(kube.cluster(topology.cluster)).pods(topology):
+        own = replace(own, differences=[*own.differences, "compare-members found different rows"])
+    return replace(facts, own_comparison=own)
 
 
 def missing_on(primary: Member, gtids: GtidSet, credentials: Credentials) -> GtidSet:

@@ -82,7 +82,7 @@ def unfinished_message(cluster: str, pod: str) -> str:
     """Return the message for a rebuild that deleted a member's volume claim but not the member's pod."""
     return (
         f"The claim {claim_of(pod)} is marked for deletion, which cannot be undone. {pod} keeps its data until the pod "
-        f"is deleted. To finish the rebuild, run {NAME} with cluster={cluster} and member={pod}."
+        f"is deleted. Another run of {NAME} on {cluster} finishes the rebuild."
     )
 
 

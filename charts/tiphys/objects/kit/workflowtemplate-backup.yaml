@@ -52,7 +52,7 @@ spec:
         description: Memory for the step, in MiB. With less memory, it uses fewer connections and smaller upload parts.
         value: "256"
       - name: allow-diverged
-        description: Take the backup even if the members have different data. You must also set `server` to a pod name or to `primary`. The backup will not contain data that exists only on the other members.
+        description: Back up the member in `server`, a pod name or `primary`, even if it has diverged or left the group. Such a backup lacks data that only the other members have, and `latest` skips it.
         enum:
           - "true"
           - "false"

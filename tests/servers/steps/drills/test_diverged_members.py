@@ -1,24 +1,27 @@
 """Tests of diverged members: detection, refusals, evidence retention, and cleanup that keeps appliers running."""
 
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
 
 from steps.backups.catalog.listing import read_catalog
+from steps.backups.status.divergence import diverged_findings
 from steps.clients.mysql.binlog import recent_commits
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import ledger as ledger_table
 from steps.cluster.divergence import compare_members
+from steps.cluster.health.divergence import judge_divergence
 from steps.cluster.topology import read_topology
+from steps.cluster.waiting import read_cluster
 from steps.core.errors import BadParameters, Refused
 from steps.drills.faults.registry import FAULTS
 from steps.drills.guards import read_facts, refusals
 from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.verification import verify
 from steps.drills.workload.write_clients import ClientHistory, ClientRecord
-from steps.orchestration.inspection.examine import examine
 from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.backup.step import backup
 from steps.runbooks.reap.step import reap
@@ -90,8 +93,14 @@ def assert_agree(kube, group, transactions=1):
     assert result.transactions >= transactions
 
 
-def findings(kube):
-    return [item for item in examine(kube, "demo", "no bucket", timeout=20).findings if item.check == "divergence"]
+def findings(kube, errant=None):
+    comparison = compared(kube)
+    found = diverged_findings(kube, read_cluster(kube, "demo", ROOT), ROOT, errant or {}, comparison)
+    return found or judge_divergence(comparison)
+
+
+def advised(kube, errant=None):
+    return [each.runbook or "manual" for finding in findings(kube, errant) for each in finding.advice]
 
 
 def back_up(**options):
@@ -142,7 +151,7 @@ def test_member_that_lacks_rows_and_misses_the_cleanups_rejoins(kube, group):
     assert sql(group[2], "SHOW SCHEMAS LIKE 'tiphys'") == []
 
 
-def test_reused_gtid_is_critical_and_refuses_drills_and_backups(kube, group, bucket, monkeypatch):
+def test_reused_gtid_is_critical_and_is_avoided_by_backups(kube, group, bucket, monkeypatch):
     with stopped(group, 2):
         gtid = next_gtid(group[0])
         on_secondary(group[2], *commit_empty(gtid))
@@ -152,12 +161,12 @@ def test_reused_gtid_is_critical_and_refuses_drills_and_backups(kube, group, buc
     assert executed(group[0]) == executed(group[2]) and read_topology(kube, "demo").is_whole
 
     (finding,) = findings(kube)
-    assert finding.severity == "critical" and "permanently deletes" in finding.run
-    assert f"first {gtid} (demo-0 and demo-1: one from " in finding.seen and "demo-2: an empty one" in finding.seen
+    assert finding.severity == "critical" and [each.risk for each in finding.advice] == ["none", "data-loss"]
+    assert f"first {gtid} (demo-0: one from " in finding.seen and "demo-2: an empty one" in finding.seen
     assert any(gtid in reason for reason in refusals(read_facts(kube, "demo", "run-1")[0], FAULTS["crash"]))
-    for method in ("tiphys", "operator"):
-        with pytest.raises(Refused, match="diverged.*allow-diverged=true"):
-            back_up(method=method)
+    for options in ({"server": "demo-2"}, {"method": "operator"}):
+        with pytest.raises(Refused, match="could read such a member"):
+            back_up(**options)
     with pytest.raises(BadParameters, match="Set server"):
         back_up(allow_diverged=True)
     monkeypatch.setattr(Bucket, "from_environment", lambda connections: bucket)
@@ -165,6 +174,43 @@ def test_reused_gtid_is_critical_and_refuses_drills_and_backups(kube, group, buc
     catalog = read_catalog(bucket)
     (marked,) = [backup for backup in catalog.backups if backup.name == taken.backup]
     assert taken.rows == 21 and marked.diverged and marked not in catalog.latest("demo", marked.namespace)
+    assert advised(kube) == ["backup", "rebuild-member"], "a partial backup does not cover the member"
+    time.sleep(1)  # Backups are named by the second.
+    sound = back_up()
+    assert sound.rows == 22 and read_catalog(bucket).latest("demo", "tiphys")[0].name == sound.backup
+
+
+@pytest.mark.soak
+def test_primary_that_differs_from_all_others_is_left_to_a_person(kube, group):
+    with stopped(group, 1), stopped([group[0], group[2]], 1):
+        for server in group[1:]:
+            on_secondary(server, *commit_empty(next_gtid(group[0])))
+        sql(group[0], insert())
+    assert advised(kube) == ["backup"] * 3 + ["manual"]
+    with pytest.raises(Refused, match="unknown which side is right"):
+        back_up()
+
+
+@pytest.mark.soak
+def test_member_whose_applier_failed_is_backed_up_once(kube, group, bucket, monkeypatch):
+    monkeypatch.setattr(Bucket, "from_environment", lambda connections: bucket)
+    catch_up(group)
+    on_secondary(group[2], "SET sql_log_bin = 0", "INSERT INTO shop.t (id) VALUES (1), (2)")
+    sql(group[0], "INSERT INTO shop.t (id) VALUES (1)")
+    try:
+        eventually(lambda: read_topology(kube, "demo").member_in_pod("demo-2") is None)
+        assert "error 1062" in findings(kube)[0].seen and advised(kube) == ["backup", "rebuild-member"]
+        taken = back_up(allow_diverged=True, server="demo-2", include=None)
+        assert taken.rows == 2 and taken.backup not in [
+            each.name for each in read_catalog(bucket).latest("demo", "tiphys")
+        ]
+        assert advised(kube) == ["rebuild-member"]
+        assert advised(kube, {"demo-2": next_gtid(group[0])}) == ["backup", "rebuild-member"]
+        kube.delete("secrets", "tiphys-diverged-backup-demo-2")
+    finally:
+        sql(group[2], "STOP GROUP_REPLICATION")
+        on_secondary(group[2], "SET sql_log_bin = 0", "DELETE FROM shop.t")
+        group[2].join()
 
 
 def test_unusual_transactions_and_a_switchover_are_not_divergence(kube, group):

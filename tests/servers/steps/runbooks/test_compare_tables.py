@@ -113,6 +113,27 @@ def test_rows_tables_and_definitions_are_named_without_values(group, compared, c
     assert "confidential" not in capsys.readouterr().err
 
 
+@pytest.mark.parametrize(
+    ("server", "change", "runbooks"),
+    [
+        (1, "UPDATE c.t SET v = 'b'", ["backup", "rebuild-member"]),
+        (0, "INSERT INTO c.t VALUES (0, 'b')", ["backup", "rebuild-member"] * 2),
+        (0, "UPDATE c.t SET id = 0 WHERE id = 5", ["backup"] * 3 + [""]),
+    ],
+)
+def test_rebuild_is_advised_unless_the_majority_would_lose_rows(group, compared, kube, server, change, runbooks):
+    commit(group, "CREATE TABLE c.other (id INT PRIMARY KEY)")
+    only_on(group[server], change)
+    with pytest.raises(FoundCritical) as raised:
+        compared()
+    assert [each.runbook for each in raised.value.advice] == runbooks
+    compared(include="c.other")
+    assert step.ANNOTATION in kube.cluster("demo").annotations
+    commit(group, "DROP TABLE c.t")
+    compared()
+    assert step.ANNOTATION not in kube.cluster("demo").annotations
+
+
 def test_selection_and_dry_run(group, compared):
     commit(group, "CREATE TABLE c.other (id INT PRIMARY KEY)")
     only_on(group[1], "DELETE FROM c.t")

@@ -19,6 +19,7 @@ from steps.orchestration.inspection.examine import examine
 from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.reap.step import reap
 from steps.runbooks.rebuild_member import survey, volume
+from steps.runbooks.rebuild_member.clone import Clone
 from steps.runbooks.rebuild_member.step import rebuild_member, rebuild_preflight
 from steps.runbooks.scale_cluster import step as scale_step
 from tests.help.backups.binlogs import sql
@@ -48,6 +49,8 @@ def kube(group, kube):
 @pytest.fixture(autouse=True)
 def fresh(kube, group, shop, monkeypatch):
     monkeypatch.setattr(read_facts, "ERRANT_SECONDS", 0.0)  # No client writes during these tests.
+    # Nothing would restart these servers after a clone. The scenarios test it.
+    monkeypatch.setattr(Clone, "advance", lambda *_: "")
     cluster_lock.release(kube, "demo", "rebuild-1")
     cluster_lock.release(kube, "demo", "failed-1")
     kube.label("innodbclusters", "demo", {"tiphys.dev/environment": None})
@@ -185,7 +188,7 @@ def test_retry_after_the_lock_was_released_verifies_and_keeps_the_new_volume(kub
         for server in group:
             sql(server, "RESET PERSIST IF EXISTS partial_revokes", "SET GLOBAL partial_revokes = OFF")
     assert outputs.server_uuid == sql(group[2], "SELECT @@server_uuid")[0][0]
-    assert "demo-0, demo-1, demo-2 agree" in outputs.summary
+    assert "demo-0, demo-2 agree" in outputs.summary
     assert deleted(kube) == [] and not is_locked(kube)
 
 
@@ -266,7 +269,7 @@ def test_extra_gtid_on_an_online_member_is_found_in_a_donor_and_in_the_result(ku
 
     plan = preflight()
     monkeypatch.setattr(held_gtids, "query", with_extra)
-    with pytest.raises(Refused, match=f"demo-2 could be the donor.*{SOURCE}:9"):
+    with pytest.raises(Refused, match="transactions of demo-2 differ"):
         preflight(member="demo-1", accept="errant-transactions")
     replace_volume(kube)
     with pytest.raises(VerdictFail, match=f"{SOURCE}:9"):
@@ -283,8 +286,8 @@ def test_divergence_under_equal_gtid_sets_is_found_in_the_member_a_donor_and_the
         with pytest.raises(Refused, match=f"demo-2 differs from the primary.*{GROUP}.*accept=divergence"):
             preflight()
     assert "accepted loss: demo-2 differs" in preflight(accept="divergence").plan
-    with pytest.raises(Refused, match="possible donors have diverged"):
-        preflight(member="1", accept="divergence")
+    with pytest.raises(Refused, match="transactions of demo-2 differ"):
+        preflight(member="1")
     replace_volume(kube)
     with pytest.raises(VerdictFail, match="the members have diverged"):
         rebuild(plan, seconds=120)

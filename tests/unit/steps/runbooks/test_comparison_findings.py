@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-
 import pytest
 
 from steps.clients.mysql.gtid import Gtid, GtidSet
@@ -35,15 +33,12 @@ def test_minority_needs_a_majority(values, minority):
         (["baa", "aba", "aab"], "No member is in the majority"),
     ],
 )
-def test_advice_names_the_minority_and_saves_every_member_first(differences, advice):
+def test_summary_names_the_minority_but_no_keys(differences, advice):
     state = State("run", table=["shop", "orders"])
     for values in differences:
         state.add("id = 12345", groups(values))
     summary = state.summary("demo", PODS, "demo-0", "team")
     assert advice in summary and "12345" not in summary
-    commands = re.findall(r"`tiphys submit (\S+) -n team -p cluster=demo -p (\S+)", summary)
-    backups = [("backup", f"server=demo-{number}") for number in (1, 2, 0)]
-    assert commands == [*backups, ("restore", "backup=BACKUP")] and summary.count("tiphys submit") == 4
 
 
 def test_state_stays_small_and_counts_every_table():

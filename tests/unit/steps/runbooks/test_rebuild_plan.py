@@ -17,8 +17,10 @@ from steps.runbooks.rebuild_member.plan import (
     Facts,
     describe_plan,
     parse_accepted,
+    preparation,
     refusals,
     resolve_member,
+    scope,
 )
 from steps.runbooks.rebuild_member.result import stale_rows
 from tests.help.local.statefulsets import CLAIMS, names, stateful
@@ -63,7 +65,7 @@ def test_rebuild_that_keeps_the_quorum_is_allowed(servers: str) -> None:
         ("PPP", "multi-primary mode"),
         ("OOO", "no primary"),
         ("PUU", "no primary"),
-        ("PS", "only 1 of 2 servers would remain ONLINE and 2 are required: run scale-cluster"),
+        ("PS", "only 1 of 2 servers would remain ONLINE and 2 are required: add a server"),
         ("PR", "only 1 of 2"),
         ("PDS", "only 1 of 3"),
         ("POS", "only 1 of 3"),
@@ -114,10 +116,19 @@ def test_acceptance_does_not_cover_transactions_after_the_plan() -> None:
     assert refusals(found, ACCEPTABLE, GtidSet.parse(f"{SOURCE}:1-3")) == []
 
 
-def test_donor_that_differs_from_the_primary_is_always_refused() -> None:
-    errant = facts("PSS", errant={"db-1": GtidSet.parse(f"{SOURCE}:1")})
-    assert "db-1 could be the donor" in refusals(errant, ACCEPTABLE)[0]
-    assert "possible donors have diverged" in refusals(facts("PSS", donor_comparison=DIFFERENT), ACCEPTABLE)[0]
+@pytest.mark.parametrize("fields", [{"errant": {"db-1": GtidSet.parse(f"{SOURCE}:1")}}, {"diverged": ["db-1"]}])
+def test_other_unsound_member_leaves_the_group_only_if_accepted(fields: dict[str, Any]) -> None:
+    found = facts("PSS", **fields)
+    assert "transactions of db-1 differ" in refusals(found, ())[0] and refusals(found, {"divergence"}) == []
+    assert found.donor == "db-0" and "the removal of db-1 from the group" in scope(found)
+
+
+@pytest.mark.parametrize(
+    ("servers", "runbooks"),
+    [("SSP", ["switch-primary"]), ("PPP", ["set-topology"]), ("PS", ["scale-cluster"]), ("P", []), ("OOO", [])],
+)
+def test_refusal_advises_the_run_that_lifts_it(servers: str, runbooks: list[str]) -> None:
+    assert [each.runbook for each in preparation(facts(servers))] == runbooks
 
 
 @pytest.mark.parametrize("typed", ["2", "02", "db-2", "db-2.db-instances.shop.svc.cluster.local"])

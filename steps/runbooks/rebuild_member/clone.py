@@ -1,0 +1,102 @@
+"""Makes the new server clone the donor.
+
+The operator prefers to replay the binary log, which omits unlogged rows and can fail on them. The clone therefore
+starts as soon as the server is configured. If the operator was faster, the server leaves the group again. The operator
+adds it after the restart that ends the clone.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Collection
+from dataclasses import dataclass, field
+
+from steps.backups.physical.seeding import recipient
+from steps.clients.kube.pods import name_of
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.cluster.client import Kube
+from steps.cluster.cluster_set import query_metadata, read_cluster_set
+from steps.cluster.operator.accounts import operator_login
+from steps.cluster.topology import Member, query_view, server_addresses
+from steps.cluster.waiting import ClusterSnapshot
+from steps.core.errors import StepError
+from steps.core.log import log
+from steps.core.polling import now
+
+ATTEMPTS = 5
+PAUSE_SECONDS = 10.0
+
+_STATUS_SQL = "SELECT state, source FROM performance_schema.clone_status"
+_PERCENT_SQL = "SELECT FLOOR(100 * SUM(data) / SUM(estimate)) FROM performance_schema.clone_progress"
+_SHELL_SQL = "SELECT 1 FROM performance_schema.metadata_locks WHERE object_schema = 'AdminAPI_instance'"
+_RESTARTING = (1053, 2013, 3707)
+
+
+@dataclass
+class Clone:
+    """The clone of `donor` into `pod`. A retry reads its progress from the server.
+
+    Attributes:
+        unsound: Pods that must leave the group, because the server catches up from a random member after the clone.
+    """
+
+    kube: Kube
+    credentials: Credentials
+    pod: str
+    donor: str
+    unsound: Collection[str]
+    _thread: threading.Thread | None = None
+    _errors: list[str] = field(default_factory=list)
+    _retry_at: float = 0
+
+    def advance(self, snapshot: ClusterSnapshot) -> str:
+        """Start the clone if necessary. Return an empty string once `clone_status` shows a clone of the donor."""
+        pods = [each for each in snapshot.servers if name_of(each) == self.pod and recipient.is_configured(each)]
+        if not (address := server_addresses(pods).get(self.pod)):
+            return f"{self.pod} is starting"
+        donor = snapshot.topology.member_in_pod(self.donor)
+        if donor is None or donor.state != "ONLINE":
+            return f"the donor {self.donor} is not ONLINE"
+        # A new server has no root account until it has the group's data.
+        login = operator_login(self.kube, snapshot.cluster.name, self.credentials)
+        with session(address, SERVER_PORT, login, what=self.pod) as connection:
+            state, source = next(iter(query_metadata(connection, _STATUS_SQL)), ("", ""))
+            if state == "In Progress":
+                return f"{self.pod} is cloning ({query(connection, _PERCENT_SQL)[0][0] or 0}%)"
+            if (state, source) == ("Completed", f"{donor.address}:{SERVER_PORT}"):
+                recipient.remove_channels(connection)
+                if read_cluster_set(connection).role == "none":  # A ClusterSet needs the setting.
+                    query(connection, "RESET PERSIST IF EXISTS skip_replica_start")
+                return ""
+            if query(connection, _SHELL_SQL):
+                return f"the operator is adding {self.pod}, which will then clone {self.donor}"
+        if len(self._errors) >= ATTEMPTS:
+            raise StepError(f"{self.pod} could not clone {self.donor}, so it must be rebuilt again: {self._errors[-1]}")
+        if not (self._thread and self._thread.is_alive()) and now() >= self._retry_at:
+            unsound = [member for member in snapshot.topology.secondaries if member.pod in self.unsound]
+            self._thread = threading.Thread(target=self._clone, args=(address, login, donor, unsound), daemon=True)
+            self._thread.start()
+        return f"{self.pod} has not cloned {self.donor} yet"
+
+    def _clone(self, address: str, login: Credentials, donor: Member, unsound: list[Member]) -> None:
+        log("member-clone-started", pod=self.pod, donor=donor.pod)
+        try:
+            for member in unsound:
+                with session(member.address, SERVER_PORT, login, what=member.pod, read_timeout=180) as connection:
+                    query(connection, "STOP GROUP_REPLICATION")
+            with session(address, SERVER_PORT, login, what=self.pod, read_timeout=None) as connection:
+                view = query_view(connection)
+                if any(member.id == view.own_id and member.role == "PRIMARY" for member in view.group):
+                    raise StepError(f"{self.pod} has become the primary.")
+                # The donor's scheduled events and replication channels must not write after the restart.
+                query(connection, "SET PERSIST_ONLY super_read_only = ON, PERSIST_ONLY skip_replica_start = ON")
+                if any(member.state != "OFFLINE" for member in view.members):
+                    query(connection, "STOP GROUP_REPLICATION")
+                # Group Replication rejects this value, so the operator cannot add the server until it restarts.
+                query(connection, "SET GLOBAL replica_preserve_commit_order = OFF")
+                recipient.clone_from(connection, donor.address, SERVER_PORT, login)
+        except StepError as error:
+            self._errors.append(str(error))
+            if getattr(error.__cause__, "errno", 0) not in _RESTARTING:
+                log("warning-given", message=f"An attempt to clone {donor.pod} failed: {error}")
+        self._retry_at = now() + PAUSE_SECONDS
