@@ -78,10 +78,13 @@ def kill_step(platform: Platform, run: str) -> None:
 
 
 def follow_all(platform: Platform, run: Finished) -> list[Finished]:
-    runs = []
-    for entry in run.next:
-        runs.append(platform.follow(entry))
-        assert runs[-1].phase == "Succeeded", platform.logs(runs[-1])
+    """Follow the first entry of each `next` until it is empty."""
+    runs: list[Finished] = []
+    while run.next:
+        assert len(runs) < 4, run.next
+        run = platform.follow(run.next[0])
+        assert run.phase == "Succeeded", platform.logs(run)
+        runs.append(run)
     return runs
 
 
