@@ -40,7 +40,7 @@ from steps.cluster.restarts.soundness import without
 from steps.cluster.spec.source import SourceSpec
 from steps.cluster.topology import QUEUES_SQL, Topology, executed_gtids, read_topology
 from steps.cluster.waiting import ClusterSnapshot
-from steps.core.advice import submit
+from steps.core.advice import check_cluster, offer, submit
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.log import log
@@ -235,6 +235,7 @@ def _readable_members(
         advice = submit("backup", "Back up a member that has not diverged.", cluster=topology.cluster)
         raise Refused.because([problem, "this backup could read such a member"], advice=[advice])
     log("warning-given", message=f"{problem}. The backup reads another member.")
+    offer(check_cluster(topology.cluster, "The backup avoided a diverged member."))
     return without(topology, found.pods), False
 
 

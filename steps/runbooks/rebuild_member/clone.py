@@ -29,6 +29,7 @@ PAUSE_SECONDS = 10.0
 _STATUS_SQL = "SELECT state, source FROM performance_schema.clone_status"
 _PERCENT_SQL = "SELECT FLOOR(100 * SUM(data) / SUM(estimate)) FROM performance_schema.clone_progress"
 _SHELL_SQL = "SELECT 1 FROM performance_schema.metadata_locks WHERE object_schema = 'AdminAPI_instance'"
+_STILL_JOINING = 3663
 _RESTARTING = (1053, 2013, 3707)
 
 
@@ -96,7 +97,9 @@ class Clone:
                 query(connection, "SET GLOBAL replica_preserve_commit_order = OFF")
                 recipient.clone_from(connection, donor.address, SERVER_PORT, login)
         except StepError as error:
-            self._errors.append(str(error))
-            if getattr(error.__cause__, "errno", 0) not in _RESTARTING:
+            number = getattr(error.__cause__, "errno", 0)
+            if number != _STILL_JOINING:
+                self._errors.append(str(error))
+            if number not in (_STILL_JOINING, *_RESTARTING):
                 log("warning-given", message=f"An attempt to clone {donor.pod} failed: {error}")
         self._retry_at = now() + PAUSE_SECONDS

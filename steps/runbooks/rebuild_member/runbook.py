@@ -14,6 +14,7 @@ RUNBOOK = Declaration(
     approval=True,
     account="tiphys-rebuilds",
     cluster_lock=True,
+    cures=True,
 )
 
 STEPS = {
