@@ -79,7 +79,7 @@ def survey(kube: Kube, cluster: Cluster, credentials: Credentials) -> Survey:
     )
     map_in_threads(lambda server: _read_position(kube, server), [*members, *replicas])
     map_in_threads(_read_files, members)
-    readers = [_server_reader(server, f"rebuild-member with member={server.pod}") for server in members]
+    readers = [_server_reader(server, "a rebuild") for server in members]
     readers += [_server_reader(server, "a new volume") for server in replicas]
     readers += cluster_set_readers([member.cluster_set for member in members])
     if archiving:
@@ -150,16 +150,19 @@ def _read_files(server: Server) -> None:
         server.listing = listing = server.volume.listing()
         try:
             with server.session() as connection:
-                headers = {entry.name: _query_header(connection, entry.name) for entry in listing.entries}
+                headers = {each.name: _query_header(connection, each.name) for each in listing.entries if each.size}
         except Temporary:
             # A purge or a rotation that waits for space holds the lock of the index, which the query needs.
             headers = dict(server.volume.headers())
-        files = []
-        for entry in listing.entries:
+        files: list[LogFile] = []
+        for entry in reversed(listing.entries):
+            if not entry.size:
+                # The transactions of a missing file count as part of the file before it, which can only keep more.
+                headers[entry.name] = (files[-1].previous if files else server.executed or GtidSet(), 0)
             if (header := headers.get(entry.name)) is None:
                 raise StepError(f"the header of {entry.name} cannot be read")
             files.append(LogFile(entry.name, entry.size, listing.now - entry.modified, *header))
-        server.files = files
+        server.files = files[::-1]
     except StepError as error:
         server.error = str(error)
 

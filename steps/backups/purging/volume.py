@@ -21,7 +21,11 @@ _MAGIC = b"\xfebin"
 _DUMP_REQUEST_PREFIX = bytes(22)
 """The fields that precede the GTID set in a dump request. A Previous_gtids event uses the same encoding for the set."""
 
-_LIST = 'date +%s; df -Pk "$1"; stat -c "%s %Y %n" -- $(cat "$1")'
+_LIST = """date +%s; df -Pk "$1"
+if all=$(stat -c "%s %Y %n" -- $(cat "$1")); then echo "$all"; exit; fi
+files=$(cat "$1")
+for file in $files; do if [ -e "$file" ]; then stat -c "%s %Y %n" -- "$file"; else echo 0 0 "$file"; fi; done
+"""
 _HEADS = 'for file in $(cat "$1"); do echo "$file" "$(head -c 8192 "$file" | base64 -w 0)"; done'
 # An encrypted file starts with the byte 0xfd, and has 512 more bytes of header.
 _TRUNCATE = """size=$3; if [ $(od -An -tx1 -N1 "$2") = fd ]; then size=$((size + 512)); fi
@@ -31,7 +35,7 @@ truncate -c -s "<$size" "$2"; touch -c -m -d "@$4" "$2"
 
 @dataclass(frozen=True)
 class Entry:
-    """A file in the binary log index. `modified` is a Unix time."""
+    """A file in the binary log index. `modified` is a Unix time. A file that was deleted by hand has size 0."""
 
     path: str
     size: int
@@ -82,6 +86,10 @@ class LogVolume:
         more byte remains, so that a reader gets an error instead of silently skipping the missing transactions.
         """
         self._run(_TRUNCATE, entry.path, str(header_bytes + 1), str(entry.modified))
+
+    def reserve_name(self, entry: Entry) -> None:
+        """Create an empty file in place of a missing one. The server would otherwise reuse its name for the next."""
+        self._run('touch -- "$2"', entry.path)
 
     def _run(self, script: str, *arguments: str) -> str:
         command = ["sh", "-efc", f'cd "$0"; {script}', self.datadir, self.index, *arguments]

@@ -8,10 +8,11 @@ from dataclasses import dataclass
 from steps.backups.purging.plan import LogFile
 from steps.backups.purging.survey import Server
 from steps.backups.purging.volume import Listing, LogVolume
-from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, Connection, query
+from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, Connection, kill_session, query
+from steps.core.documents import lookup
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
-from steps.core.polling import poll_until
+from steps.core.polling import poll, poll_until
 
 MIN_FREE_BYTES = 4 << 20
 """A disk with less free space counts as full.
@@ -80,9 +81,8 @@ class Purge:
             if query(connection, "SELECT @@server_uuid")[0][0] != self.server.uuid:
                 return "the server was replaced after the plan was made. Run purge-binlogs again"
             if remaining := [entry for entry in self.listing.entries[:-1] if entry.name in planned]:
-                if holder := _backup_lock_holder(connection):
+                if holder := self._clear_backup_lock(connection):
                     return f"{holder} holds the backup lock. Wait for it to finish, or stop it"
-                first_kept = self.listing.entries[len(remaining)].name
                 for entry in remaining:
                     if not self.is_full:
                         break
@@ -91,7 +91,13 @@ class Purge:
                     self.listing = self.volume.listing()
                 if self.listing.free_bytes < INDEX_BYTES:
                     return "the disk has no space for a new index"
-                query(connection, "PURGE BINARY LOGS TO %s", [first_kept])
+                # MySQL reads gtid_purged from the first file that remains, so that file must exist.
+                if not (kept := [entry.name for entry in self.listing.entries[len(remaining) :] if entry.size]):
+                    if not self.is_full:
+                        self.volume.reserve_name(self.listing.entries[-1])
+                        query(connection, "FLUSH LOCAL BINARY LOGS")
+                    return "the current file was deleted by hand"
+                query(connection, "PURGE BINARY LOGS TO %s", [kept[0]])
                 # A file that a reader has open stops the purge with only a warning.
                 warnings = [str(row[2]) for row in query(connection, "SHOW WARNINGS")]
                 self.listing = self.volume.listing()
@@ -109,7 +115,20 @@ class Purge:
                 query(connection, "FLUSH LOCAL BINARY LOGS")
         return ""
 
+    def _clear_backup_lock(self, connection: Connection) -> str:
+        """End the sessions that hold the backup lock if all of them must yield. Otherwise return their owners."""
+        holders = query(connection, _BACKUP_LOCK_SQL)
+        if not all(run and (self.is_full or self._is_comparison(run)) for _, run in holders):
+            return " and ".join(f"run {run}" if run else f"connection {number}" for number, run in holders)
+        for number, run in holders:
+            kill_session(connection, number)
+            log("warning-given", message=f"The snapshot of run {run} on {self.server.pod} was ended for the purge.")
+        # Continue in any case, because a session that waits behind a blocked write ends only once there is space.
+        for _ in poll(2, interval=0.02):
+            if not query(connection, _BACKUP_LOCK_SQL):
+                break
+        return ""
 
-def _backup_lock_holder(connection: Connection) -> str:
-    holders = query(connection, _BACKUP_LOCK_SQL)
-    return " and ".join(f"run {workflow}" if workflow else f"connection {number}" for number, workflow in holders)
+    def _is_comparison(self, run: str) -> bool:
+        template = lookup(self.volume.kube.find("workflows", run), "spec", "workflowTemplateRef", "name")
+        return bool(template == "compare-members")

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+import math
+from collections.abc import Collection, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
@@ -10,12 +11,15 @@ import click
 
 from steps.backups.purging.plan import ACCEPTABLE, MemberPlan
 from steps.backups.purging.survey import Survey, survey
+from steps.clients.kube.quantities import amount
 from steps.cluster import options as shared
 from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.health.storage import resize_command
+from steps.cluster.health.storage import DISK_RESIZED
+from steps.cluster.login import find_login
+from steps.cluster.operator.data_volumes import size_in_spec
 from steps.cluster.policy.declared import with_declared
-from steps.core import polling
+from steps.core import advice, polling
+from steps.core.advice import Advice, Risk
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
@@ -23,7 +27,7 @@ from steps.core.parameters import Text
 from steps.core.parameters.spelling import duration_seconds
 from steps.core.report.text import counted, format_bytes, wrapped
 from steps.orchestration.frame.change import Change, Plan
-from steps.runbooks.purge_binlogs.purge import Purge
+from steps.runbooks.purge_binlogs.purge import MIN_FREE_BYTES, Purge
 from steps.runbooks.purge_binlogs.runbook import RUNBOOK
 
 KEEP = Text("a duration such as 24h, 90m or 0", "0-9smhd", 12, first="0-9", form="duration")
@@ -102,10 +106,24 @@ class PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs]):
             if purge.obstacle:
                 problems.append(f"{pod}: {purge.obstacle.rstrip('.')}")
             if purge.is_full:
-                command = resize_command(self.cluster, purge.listing.disk_bytes)
-                problems.append(f"The disk of {pod} is still full. See the plan for what was kept, or run `{command}`")
+                problems.append(f"The disk of {pod} is still full. See the plan for what was kept")
         if problems:
-            raise StepError(f"The purge is incomplete. {'. '.join(problems)}.")
+            raise StepError(f"The purge is incomplete. {'. '.join(problems)}.", advice=self._ways_to_more_space())
+
+    def _ways_to_more_space(self) -> Iterator[Advice]:
+        full = {pod: purge.listing.disk_bytes for pod, purge in self.purges.items() if purge.is_full}
+        if not full:
+            return
+        size = math.ceil(max(*full.values(), int(amount(size_in_spec(self.resource)))) / DISK_RESIZED / 2**30)
+        reason = f"Purging did not free enough space on {', '.join(full)}."
+        yield advice.submit("resize-storage", reason, cluster=self.cluster, storage=f"{size}Gi")
+        ignored = {reader.name: reader.accept for reader in self.state.readers if reader.accept}
+        most = self.state.plans(0, ACCEPTABLE)
+        if all(most[pod].freed_bytes - self.plans[pod].freed_bytes >= MIN_FREE_BYTES for pod in full):
+            readers = " and ".join([*ignored, "readers that Tiphys does not know"])
+            reason = f"Purging more frees space, but {readers} lose the transactions that they have not read yet."
+            accept = ",".join(sorted(set(ignored.values()))) or None
+            yield advice.submit(RUNBOOK.name, reason, Risk.DATA_LOSS, cluster=self.cluster, keep="0", accept=accept)
 
     def outputs(self, summary: str) -> PurgeBinlogsOutputs:
         if summary:
@@ -124,18 +142,18 @@ def purge_binlogs(options: PurgeBinlogsOptions) -> PurgeBinlogsOutputs:
 def survey_cluster(kube: Kube, cluster: str) -> Survey:
     # An unreadable entry in the ConfigMap tiphys-clusters is an error, because it might turn archiving on.
     resource = with_declared(kube, kube.cluster(cluster), strict=True)
-    return survey(kube, resource, root_credentials(kube, resource))
+    return survey(kube, resource, find_login(kube, resource).credentials)
 
 
 def _refusal(state: Survey) -> str:
     if state.archive_error:
         return (
-            f"archiving is on, but the archive cannot be read ({state.archive_error}). Restore access to it, or run "
-            "resize-storage. If you can do without the unarchived transactions, turn archiving off first"
+            f"archiving is on, but the archive cannot be read ({state.archive_error}). Restore access to it. "
+            "If you can do without the unarchived transactions, turn archiving off first"
         )
     if not any(member.files for member in state.members):
         errors = "; ".join(f"{member.pod}: {member.error}" for member in state.members)
-        return f"no member's binary log can be read ({errors}). If a full disk stops the servers, run resize-storage"
+        return f"no member's binary log can be read ({errors})"
     return ""
 
 

@@ -9,7 +9,7 @@ import pytest
 from steps.backups.binlogs.members import read_logs
 from steps.backups.purging.survey import survey
 from steps.clients.mysql.binlog.stream import SourceLost, follow
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
@@ -19,6 +19,7 @@ from steps.runbooks.archive_binlogs.history import history_of, open_history
 from tests.help.backups.binlogs import Archived
 from tests.help.backups.purge import execute_here, make_members, names, purge, write_files
 from tests.help.cluster.group_cluster import run
+from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import GROUP, ROOT
 from tests.help.runbooks.approval import ask_and_approve
 from tests.help.waiting import eventually
@@ -148,3 +149,31 @@ def test_truncated_file_gives_the_same_plan_and_is_an_error_for_a_reader(group, 
         list(stream.reader)
     purge()
     assert len(names(group[0])) == 1
+
+
+def test_cure_works_after_files_were_deleted_by_hand(group):
+    for server, index in zip(group, (0, -2, -1), strict=True):
+        (server.folder / "data" / names(server)[index]).unlink()
+    purge(timeout_seconds=10)
+    assert [len(names(server)) for server in group] == [1, 1, 1]
+    assert all(run(server, "SELECT @@gtid_purged = @@gtid_executed") == [(1,)] for server in group)
+
+
+def test_cure_ends_the_snapshot_of_a_comparison(group, kube, monkeypatch):
+    spec = {"workflowTemplateRef": {"name": "compare-members"}}
+    kube.create("workflows", object_of("Workflow", "weekly", "argoproj.io/v1alpha1", spec=spec))
+    monkeypatch.setenv("TIPHYS_WORKFLOW", "weekly")
+    with session(group[1].address, SERVER_PORT, ROOT) as comparison:
+        query(comparison, "LOCK INSTANCE FOR BACKUP")
+        purge(timeout_seconds=5)
+    assert len(names(group[1])) == 1
+
+
+def test_cure_uses_the_operator_account_if_root_is_rejected(group, kube):
+    account = {"clusterAdminUsername": ROOT.user, "clusterAdminPassword": ROOT.password}
+    kube.create("secrets", object_of("Secret", "demo-privsecrets", stringData=account))
+    kube.patch("secrets", "demo-secret", {"stringData": {"rootPassword": "wrong"}})
+    try:
+        assert purge().freed_bytes
+    finally:
+        kube.patch("secrets", "demo-secret", {"stringData": {"rootPassword": ROOT.password}})

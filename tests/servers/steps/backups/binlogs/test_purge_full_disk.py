@@ -75,7 +75,7 @@ def blocked_primary(servers, kube, pool):
     fill(servers[0].folder / "data")
     write = pool.submit(send, servers[0], "DELETE FROM purged.t LIMIT 1")
     eventually(lambda: is_waiting(servers[0]))
-    with pytest.raises(StepError, match=r"demo-0 is still full.*resize-storage"):
+    with pytest.raises(StepError, match="demo-0 is still full"):
         purge("24h")
     (disk,) = [each for each in examine(kube, "demo", "no bucket").of("critical") if each.check == "disk"]
     print(disk, purge(timeout_seconds=180).summary, sep="\n")
