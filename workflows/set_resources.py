@@ -18,6 +18,8 @@ The run refuses a pool that does not fit the memory, and resources that exceed a
 or is killed for lack of memory, all changes are rolled back. `dry-run` shows the plan.
 
 In a cluster of one or two servers, a restart needs `allow-outage`.
+
+If servers are down after OOM kills, they get the new `memory` first, and nothing is rolled back.
 """
 
 

@@ -44,7 +44,11 @@ rules:
   - apiGroups: [""]
     resources: ["pods/eviction"]
     verbs: ["create"]
-  # The root password is read only for a restart.
+  # A volume driver reports in events why it cannot expand a claim.
+  - apiGroups: [""]
+    resources: ["events"]
+    verbs: ["list"]
+  # The step logs in to restart servers, and to wait until they have recovered.
   - apiGroups: [""]
     resources: ["secrets"]
     verbs: ["get"]
@@ -60,6 +64,10 @@ rules:
   - apiGroups: ["apps"]
     resources: ["statefulsets"]
     verbs: ["create"]
+  # The admission plugin OwnerReferencesPermissionEnforcement requires this for the StatefulSet's owner reference.
+  - apiGroups: ["mysql.oracle.com"]
+    resources: ["innodbclusters/finalizers"]
+    verbs: ["update"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -74,3 +74,43 @@ subjects:
   - kind: ServiceAccount
     name: tiphys-resources
     namespace: tiphys
+---
+# For the runs and rollbacks that replace a crashed server. While the group is down, the operator does not remove its
+# finalizers from the deleted pod.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tiphys-pod-finalizers
+  labels:
+    app.kubernetes.io/part-of: tiphys
+rules:
+  - apiGroups: [""]
+    resources: ["pods"]
+    verbs: ["patch"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tiphys-pod-finalizers
+  labels:
+    app.kubernetes.io/part-of: tiphys
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tiphys-pod-finalizers
+subjects:
+  - kind: ServiceAccount
+    name: tiphys-resources
+    namespace: tiphys
+  - kind: ServiceAccount
+    name: tiphys-resizes
+    namespace: tiphys
+  - kind: ServiceAccount
+    name: tiphys-config
+    namespace: tiphys
+  - kind: ServiceAccount
+    name: tiphys-upgrades
+    namespace: tiphys
+  - kind: ServiceAccount
+    name: tiphys-reap
+    namespace: tiphys

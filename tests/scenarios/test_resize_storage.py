@@ -15,9 +15,11 @@ from steps.clients.mysql.connection import query
 from steps.cluster.operator.data_volumes import size_in_spec
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
+from steps.runbooks.resize_storage.plan import replacement_advice
 from steps.runbooks.resize_storage.stateful_set import saved_name, template_size
 from tests.scenarios.cluster_health import lock_of, wait_until_healthy
 from tests.scenarios.platform_run import Platform, wait_for
+from tests.scenarios.resource_faults import limited_cluster
 from tests.scenarios.shop_writers import Shop, connect
 from tiphys.local.process.launch import main_process
 
@@ -119,9 +121,15 @@ def test_member_outside_the_group_is_restarted_first(platform: Platform, cluster
 def test_printed_command_rebuilds_a_member_with_the_new_size(platform: Platform, cluster: str) -> None:
     set_class(platform, "online", allowed=False)
     secondary, before = wait_until_healthy(platform, cluster).secondaries[0].pod, capacities(platform)
-    summary = platform.succeeds("resize-storage", cluster=cluster, storage="3Gi").outputs["summary"]
-    print(summary)
+    done = platform.succeeds("resize-storage", cluster=cluster, storage="3Gi")
     assert capacities(platform) == before
-    (command,) = [line.split() for line in summary.splitlines() if f"member={secondary}" in line]
-    assert platform.tiphys(*command[1:]).returncode == 0
+    [entry] = [each for each in done.next if each["parameters"]["member"] == secondary]
+    assert platform.follow(entry).phase == "Succeeded"
     assert capacities(platform)[int(secondary[-1])] == "3Gi"
+
+
+def test_advice_prepares_the_rebuild_of_the_only_server(platform: Platform) -> None:
+    with limited_cluster(platform, "lone", 1, memory="1Gi") as name:
+        for runbook in ("scale-cluster", "switch-primary"):
+            [entry] = replacement_advice(platform.kube, platform.kube.cluster(name), ["lone-0"])
+            assert entry.runbook == runbook and platform.follow(entry.as_json()).phase == "Succeeded"

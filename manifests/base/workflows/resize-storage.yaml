@@ -9,7 +9,7 @@ metadata:
       servers that are added or rebuilt later get the new size. The cluster need not be healthy.
 
       A server is restarted only if its file system cannot grow while it is mounted. If the storage class cannot expand
-      volumes, the run prints the `rebuild-member` commands that replace them. It refuses to shrink a volume. `dry-run` shows
+      volumes, the run advises the runs of `rebuild-member` that replace them. It refuses to shrink a volume. `dry-run` shows
       the plan.
     workflows.argoproj.io/description: Grows the servers' data volumes.
     workflows.argoproj.io/title: Resize storage

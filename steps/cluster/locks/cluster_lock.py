@@ -59,7 +59,8 @@ def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     resource = kube.cluster(cluster)
     holder = read(resource)
     if holder is not None and holder.workflow != lock.workflow and holder != lock.suspended:
-        raise Refused(locked_message(cluster, holder))
+        advice = [multi_primary.switch_back(cluster)] if holder.operation == multi_primary.NAME else []
+        raise Refused(locked_message(cluster, holder), advice=advice)
     journal.add(kube, cluster, lock)
     annotations: dict[str, str | None] = {ANNOTATION: _annotation(lock)}
     if SEEN_PRIMARY in resource.annotations:

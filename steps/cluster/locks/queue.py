@@ -9,11 +9,14 @@ from __future__ import annotations
 import os
 from collections.abc import Collection
 from contextlib import suppress
+from datetime import UTC, datetime
 
-from steps.clients.kube.workflows import is_over
+from steps.clients.kube.workflows import is_over, phase_of
 from steps.cluster import client
 from steps.cluster.client import Kube
+from steps.cluster.locks.cluster_lock import is_stale
 from steps.cluster.locks.record import ClusterLock, read_annotation
+from steps.cluster.resource import Cluster
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.polling import poll
@@ -39,6 +42,16 @@ def wait_for_rollback(namespace: str, cluster: str, mutexes: Collection[str]) ->
         for _ in poll(owner.rollback_seconds, interval=POLL_SECONDS):
             if _lock_of_active_run(kube, cluster) is None:
                 return
+
+
+def unfinished_rollback(kube: Kube, cluster: Cluster, workflow: str) -> ClusterLock | None:
+    """Return another run's lock if only its rollback remains. A cure stores it in its own lock, as `SUSPENDED`."""
+    lock = read_annotation(cluster)
+    if lock is None or lock.workflow in ("", workflow):
+        return None
+    holder = kube.find("workflows", lock.workflow)
+    phases = {lock.workflow: phase_of(holder)} if holder else {}
+    return lock if lock.waiting_for or is_stale(lock, phases, datetime.now(UTC)) else None
 
 
 def _lock_of_active_run(kube: Kube, cluster: str) -> ClusterLock | None:

@@ -80,12 +80,8 @@ def read_annotation(cluster: Cluster) -> ClusterLock | None:
 
 
 def rebuild_advice(cluster: str, pods: Sequence[str]) -> str:
-    """Return the sentences that name the members that are down, and the command that rebuilds the first one."""
-    return (
-        f"Not ONLINE: {', '.join(pods)}. If a member does not return and the group has a primary, run: tiphys submit "
-        f"rebuild-member -p cluster={cluster} -p member={pods[0]} -p accept=unreachable (this deletes the member's "
-        "data). Otherwise, run check-cluster."
-    )
+    """Return the sentences that name the members that are down. The cure depends on why they are."""
+    return f"Not ONLINE: {', '.join(pods)}. A check of {cluster} shows whether they need space, memory or a rebuild."
 
 
 def held_message(cluster: str, lock: ClusterLock) -> str:

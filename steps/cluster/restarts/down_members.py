@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 
-from steps.clients.kube.pods import is_ready, name_of
+from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Conflict, NotFound
+from steps.clients.kube.pods import is_ready, is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.record import read_annotation, rebuild_advice
 from steps.cluster.locks.waiting_rollback import waiting
+from steps.cluster.repair.pods import FINALIZERS
+from steps.cluster.restarts.restart_plan import server_instance
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.waiting import ClusterSnapshot, wait_until
 from steps.core.errors import StepError, TimedOut
@@ -43,6 +48,8 @@ def wait_for_members(
         ready = {name_of(pod) for pod in snapshot.servers if is_ready(pod)}
         up = {member.pod for member in topology.members if member.state == "ONLINE"} & ready & set(topology.views)
         down = [pod for ordinal in range(topology.expected) if (pod := pod_name(cluster, ordinal)) not in up]
+        if not topology.quorum:
+            release_stopped(kube, snapshot.servers)
         if repair(snapshot) or _is_progressing(snapshot):
             progressed = now()
         lock = read_annotation(snapshot.cluster)
@@ -57,6 +64,21 @@ def wait_for_members(
         if not down:
             raise
     return down or []
+
+
+def release_stopped(kube: Kube, pods: Iterable[Object]) -> None:
+    """Remove the operator's finalizers from deleted pods whose servers have stopped.
+
+    Without a working group, the operator keeps them for ever (`on_pod_deleted`). This is not a forced deletion:
+    Kubernetes still keeps each pod until its kubelet has confirmed the end of its containers.
+    """
+    for pod in pods:
+        finalizers = pod["metadata"].get("finalizers") or []
+        others = [each for each in finalizers if each not in FINALIZERS]
+        if is_terminating(pod) and others != finalizers and not server_instance(pod).container:
+            with suppress(NotFound, Conflict):
+                patch = {"metadata": {"finalizers": others or None}}
+                kube.patch("pods", name_of(pod), patch, resource_version=pod["metadata"]["resourceVersion"])
 
 
 def _is_progressing(snapshot: ClusterSnapshot) -> bool:

@@ -1,4 +1,4 @@
-"""The check that a runbook makes before it starts a rolling restart."""
+"""The check that a runbook makes before it starts a rolling restart, and the advice after a refusal."""
 
 from __future__ import annotations
 
@@ -6,8 +6,13 @@ from collections.abc import Collection
 
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.restarts.restart import reasons_not_to_restart
+from steps.cluster.restarts.restart_plan import too_few_servers
 from steps.cluster.restarts.soundness import handover_refusals
 from steps.cluster.waiting import ClusterSnapshot
+from steps.core import advice
+from steps.core.advice import Advice, Risk
+from steps.core.parameters import as_text
+from steps.core.registry import steps_of
 
 
 def restart_refusals(
@@ -20,3 +25,24 @@ def restart_refusals(
     if topology.is_whole and topology.primary and topology.primary.pod in pods:
         reasons += handover_refusals(namespace, topology, credentials)
     return reasons
+
+
+def outage_advice(runbook: str, options: object, refusals: Collection[str], servers: int) -> list[Advice]:
+    """Return the run with `allow-outage`, if nothing else was refused."""
+    if not refusals or list(refusals) != too_few_servers(servers):
+        return []
+    reason = "The cluster has fewer than three servers, so a restart interrupts it."
+    return [again(runbook, options, reason, Risk.DOWNTIME, allow_outage=True)]
+
+
+def again(runbook: str, options: object, reason: str, risk: Risk = Risk.NONE, **changes: object) -> Advice:
+    """Return the advice to repeat a run with some options changed, and not as a dry run."""
+    defaults = {each.name.replace("-", "_"): each.default for step in steps_of(runbook) for each in step.parameters}
+    values = vars(options) | changes | dict.fromkeys(("namespace", "workflow", "dry_run"))
+    values = {name: value for name, value in values.items() if as_text(value) != defaults.get(name)}
+    needs_pause = values.pop("sync_paused", False)
+    run = advice.submit(runbook, reason, risk, **values)
+    if not needs_pause:
+        return run
+    command = f"{run.command(vars(options)['namespace'])} -p sync-paused=true"
+    return advice.manual(f"Pause the GitOps sync until Git has the change, and run:\n{command}", reason, risk)

@@ -96,10 +96,18 @@ def crash_count(pod: Object) -> int:
     return int(server.get("restartCount") or 0) + has_ended if _exit_code(pod) else 0
 
 
+def was_oom_killed(pod: Object) -> bool:
+    return _last_exit(pod).get("reason") == "OOMKilled"
+
+
 def _exit_code(pod: Object) -> int:
+    return int(_last_exit(pod).get("exitCode") or 0)
+
+
+def _last_exit(pod: Object) -> Object:
     server = _server(pod)
     terminations = [(server.get(key) or {}).get("terminated") or {} for key in ("state", "lastState")]
-    return int(next((termination for termination in terminations if termination), {}).get("exitCode") or 0)
+    return next((termination for termination in terminations if termination), {})
 
 
 def _server(pod: Object) -> dict[str, Any]:

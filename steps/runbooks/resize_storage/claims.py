@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
@@ -39,7 +40,8 @@ class Claim:
     @property
     def awaits_mount(self) -> bool:
         """Whether the volume has grown but its file system has not. Some drivers grow it only when a pod starts."""
-        return "FileSystemResizePending" in self.conditions
+        # After an error on the node, a new pod would repeat the expansion, and could not mount the volume.
+        return "FileSystemResizePending" in self.conditions and "NodeResizeError" not in self.conditions
 
     def holds(self, size: str) -> bool:
         """Return whether the volume has at least this size."""
@@ -66,6 +68,12 @@ def _claim(item: Object, pod: str, *, in_use: bool) -> Claim:
         capacity=str((status.get("capacity") or {}).get("storage") or ""),
         conditions={each["type"]: each.get("message") or "" for each in conditions},
     )
+
+
+def resize_warnings(kube: Kube, claims: Collection[str]) -> list[str]:
+    """Return the claims' warning events. Only these say that a driver cannot expand an attached volume."""
+    events = kube.all("events", "", "involvedObject.kind=PersistentVolumeClaim,type=Warning")
+    return sorted({str(each.get("message")) for each in events if each["involvedObject"]["name"] in claims})
 
 
 def request_size(kube: Kube, claim: Claim, size: str, *, dry_run: bool = False) -> str:

@@ -11,6 +11,7 @@ from steps.cluster.client import Kube
 from steps.cluster.health.read_kube import DF_SECONDS
 from steps.cluster.health.storage import parse_df
 from steps.cluster.operator.data_volumes import DATA_DIRECTORY
+from steps.cluster.restarts.down_members import release_stopped
 from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, server_instance
 from steps.core.errors import StepError, Temporary, TimedOut, VerdictAborted
 from steps.core.log import log
@@ -66,6 +67,8 @@ class Growth:
                 raise VerdictAborted(f"Stopped: {reason}. Kubernetes continues to expand the volumes.")
             try:
                 pods = {name_of(pod): pod for pod in self.kube.servers(self.restarts.cluster)}
+                if 2 * sum(map(is_ready, pods.values())) <= len(pods):
+                    release_stopped(self.kube, pods.values())
                 if not (unfinished := self._read_unfinished(pods)):
                     return
                 started = now()
@@ -121,8 +124,9 @@ class Growth:
         }
         if not self._awaiting_since:
             return ""
-        stateful_set = self.kube.get("statefulsets", self.restarts.cluster)
-        # Without a working group, the operator does not release a deleted pod. Give the kubelet its time in that case.
+        if (stateful_set := self.kube.find("statefulsets", self.restarts.cluster)) is None:
+            return "the StatefulSet is missing"
+        # Without a working group, a restart bypasses the operator. Give the kubelet its time in that case.
         has_ready_server = any(map(is_ready, pods.values()))
         due, obstacle = [], ""
         for name, since in self._awaiting_since.items():

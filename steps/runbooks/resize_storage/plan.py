@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from steps.clients.kube.pods import is_terminating
 from steps.cluster.client import Kube
 from steps.cluster.operator.data_volumes import size_in_spec
 from steps.cluster.resource import Cluster
-from steps.core.errors import Refused
+from steps.cluster.topology import read_topology
+from steps.core import advice
+from steps.core.advice import Advice, Risk
+from steps.core.errors import Refused, StepError
 from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 from steps.runbooks.resize_storage import stateful_set
 from steps.runbooks.resize_storage.claims import Claim, read_claims, request_size
@@ -75,19 +79,9 @@ class Plan:
         lines = wrapped(self.postponed, indent=0)
         for claim, reason in self.fixed:
             lines += wrapped(f"{claim.name} stays at {claim.capacity or claim.requested}: {reason}.")
-        name, namespace = self.cluster.name, self.cluster.namespace
-        if members := [claim.pod for claim, _ in self.fixed if claim.in_use]:
-            advice = "Rebuild these members one at a time. Run switch-primary before you rebuild the primary."
-            if self.cluster.server_count < 3:
-                advice = f"Scale the cluster to 3 servers with scale-cluster. {advice}"
-            lines += wrapped(advice, indent=0)
-            lines += [
-                f"  tiphys submit rebuild-member -n {namespace} -p cluster={name} -p member={pod} --wait"
-                for pod in members
-            ]
         if unused := [claim.name for claim, _ in self.fixed if not claim.in_use]:
             lines.append("If you do not need the data of removed servers, delete it before you scale up:")
-            lines.append(f"  kubectl delete pvc -n {namespace} {' '.join(unused)}")
+            lines.append(f"  kubectl delete pvc -n {self.cluster.namespace} {' '.join(unused)}")
         return lines
 
 
@@ -111,7 +105,11 @@ def make_plan(kube: Kube, cluster: Cluster, size: str) -> Plan:
             plan.fixed.append((claim, reason))
         else:
             plan.expand.append(claim)
-    _plan_template(kube, plan)
+    obstacles = _plan_template(kube, plan)
+    if obstacles and plan.expand:  # A full volume cannot wait for the StatefulSet.
+        plan.postponed = f"The claim template and the spec keep their size, because {'; '.join(obstacles)}."
+    else:
+        plan.refusals += obstacles
     return plan
 
 
@@ -131,25 +129,41 @@ def shrink_refusals(claims: list[Claim], size: str) -> list[str]:
     ]
 
 
-def _plan_template(kube: Kube, plan: Plan) -> None:
+def _plan_template(kube: Kube, plan: Plan) -> list[str]:
+    """Plan the change of the claim template, and return the reasons why the StatefulSet cannot be replaced."""
     name = plan.cluster.name
     current = kube.find("statefulsets", name)
     if current is None or is_terminating(current):
-        plan.is_missing = True
         if (current := stateful_set.read_saved(kube, plan.cluster)) is None:
-            plan.refusals.append(
+            return [
                 f"StatefulSet {name} is missing or being deleted, and the operator creates one only for a new cluster: "
                 "wait if the cluster is new, and otherwise create the StatefulSet from a copy of its manifest"
-            )
-            return
+            ]
+        plan.is_missing = True
     if bytes_of(stateful_set.template_size(current)) == bytes_of(plan.size):
-        return
+        return []
     plan.template = stateful_set.template_size(current)
     if held := stateful_set.held_by_partition(current, kube.servers(name)):
         plan.postponed = (
             f"The claim template and the spec keep their size, because a paused rolling update holds back "
             f"{', '.join(held)}, and a new StatefulSet would lose the earlier pod template. Finish or revert that "
-            "update, and run resize-storage again."
+            "update."
         )
-    else:
-        plan.refusals += stateful_set.replacement_refusals(kube, current, plan.size)
+        return []
+    return stateful_set.replacement_refusals(kube, current, plan.size)
+
+
+def replacement_advice(kube: Kube, cluster: Cluster, pods: list[str]) -> list[Advice]:
+    """Return the next runs that give `pods` new volumes from the claim template."""
+    name = cluster.name
+    reason = f"A volume that does not grow needs a rebuild of its member ({', '.join(pods)})."
+    if pods and cluster.server_count < 3:
+        return [advice.submit("scale-cluster", f"{reason} That needs three servers.", cluster=name, servers=3)]
+    primary = None
+    with suppress(StepError):
+        primary = read_topology(kube, name).primary if pods else None
+    if primary and pods == [primary.pod]:
+        return [advice.submit("switch-primary", f"{reason} It is the primary.", Risk.DOWNTIME, cluster=name)]
+    reason += " Rows that only the rebuilt member has are lost."
+    others = [pod for pod in pods if not primary or pod != primary.pod]
+    return [advice.submit("rebuild-member", reason, Risk.DATA_LOSS, cluster=name, member=pod) for pod in others]

@@ -8,15 +8,19 @@ from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
-from steps.clients.kube.pods import backoff_reason, name_of
+from steps.clients.kube.pods import backoff_reason, is_ready, is_terminating, name_of
+from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.hold import HeldLock
+from steps.cluster.login import find_login
+from steps.cluster.restarts.down_members import wait_for_members
 from steps.cluster.restarts.restart import RestartEvent, reasons_not_to_restart, restart
-from steps.cluster.restarts.restart_plan import SPARED, RestartOptions, last_failure, server_instance
-from steps.cluster.waiting import read_settled_cluster
-from steps.core.errors import StepError
+from steps.cluster.restarts.restart_plan import SPARED, START_SECONDS, RestartOptions, last_failure, server_instance
+from steps.cluster.topology import server_addresses
+from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
+from steps.core.errors import StepError, VerdictAborted
 from steps.core.log import log
+from steps.runbooks.resize_storage.stateful_set import is_outdated
 
 DOWN, ONLINE = "down", "online"
 """Keys in the lock's state. Each has the UIDs of the pods that were restarted in that condition, by pod name."""
@@ -58,7 +62,7 @@ class Restarts:
         If some of them are outside the group, only those are restarted, because the group is degraded without them.
         """
         try:
-            credentials = root_credentials(self.kube, self.kube.cluster(self.cluster))
+            credentials = find_login(self.kube, self.kube.cluster(self.cluster)).credentials
             snapshot = read_settled_cluster(self.kube, self.cluster, credentials, seconds=0)
         except StepError as error:
             return str(error).rstrip(".")
@@ -90,6 +94,27 @@ class Restarts:
             stop_reason=self.stop_reason,
         )
         return ""
+
+    def wait_for_servers(self) -> None:
+        """Give the servers time to use their new space. A crashed one is restarted, to skip the kubelet's back-off."""
+        credentials = find_login(self.kube, self.kube.cluster(self.cluster)).credentials
+
+        def restart_crashed(snapshot: ClusterSnapshot) -> None:
+            if reason := self.stop_reason():
+                raise VerdictAborted(f"Stopped: {reason}.")
+            stateful_set = self.kube.get("statefulsets", self.cluster)
+            for pod in filter(has_crashed, snapshot.servers):
+                if not (is_terminating(pod) or self.is_replacement(pod) or is_outdated(pod, stateful_set)):
+                    self.restart_down(pod)
+
+        if self.recorded(DOWN) or any(
+            last_failure(pod) and not is_ready(pod) for pod in self.kube.servers(self.cluster)
+        ):
+            wait_for_members(self.kube, self.cluster, credentials, START_SECONDS, restart_crashed)
+        for address in filter(None, server_addresses(self.kube.servers(self.cluster)).values()):
+            # This statement waits behind a write that found the disk full, which MySQL retries once a minute.
+            with suppress(StepError), session(address, SERVER_PORT, credentials, read_timeout=70) as connection:
+                query(connection, "SHOW BINARY LOGS")
 
     def _record(self, key: str, pods: Sequence[Object]) -> None:
         self.held.save({key: self.recorded(key) | _uids(pods)})

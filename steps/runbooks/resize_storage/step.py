@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 
 import click
 
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.cluster import options as shared
+from steps.cluster.locks.queue import unfinished_rollback
+from steps.cluster.locks.record import SUSPENDED
 from steps.cluster.operator.data_volumes import spec_with_size
+from steps.cluster.restarts.refusals import again, outage_advice
+from steps.cluster.restarts.restart_plan import too_few_servers
 from steps.cluster.spec import gitops
 from steps.cluster.spec.innodbcluster import QUANTITY
+from steps.core import advice
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import Refused, StepError, Temporary, TimedOut
 from steps.core.log import log
@@ -18,9 +24,9 @@ from steps.core.polling import poll
 from steps.core.report.text import DRY_RUN, wrapped
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.resize_storage import stateful_set
-from steps.runbooks.resize_storage.claims import request_size
+from steps.runbooks.resize_storage.claims import read_claims, request_size, resize_warnings
 from steps.runbooks.resize_storage.growth import Growth
-from steps.runbooks.resize_storage.plan import make_plan
+from steps.runbooks.resize_storage.plan import make_plan, replacement_advice
 from steps.runbooks.resize_storage.restarts import Restarts
 from steps.runbooks.resize_storage.runbook import RUNBOOK
 from steps.runbooks.resize_storage.sizes import explained, plain_size
@@ -70,6 +76,7 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs]):
 
     def plan(self) -> Plan:
         self.size = plain_size(self.options.storage)
+        self.suspended = unfinished_rollback(self.kube, self.resource, self.workflow)
         self.resize = resize = make_plan(self.kube, self.resource, self.size)
         log("plan-made", cluster=self.cluster, size=explained(self.size), plan="; ".join(resize.actions()))
         if not (resize.refusals or resize.postponed or self.lock_refusals()):
@@ -78,9 +85,12 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs]):
             refusals=resize.refusals,
             scope=resize.scope(),
             text=resize.describe().removeprefix(f"{DRY_RUN} "),
-            state={"storage": self.size},
+            state={"storage": self.size, SUSPENDED: self.suspended and self.suspended.stored()},
             seconds=600 + self.options.timeout_seconds + RESTART_SECONDS * self.resource.server_count,
         )
+
+    def lock_refusals(self) -> list[str]:
+        return [] if self.suspended else super().lock_refusals()
 
     def apply(self) -> None:
         """Change the claims, which are the most urgent, and then the claim template and the spec."""
@@ -105,6 +115,8 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs]):
 
     def verify(self) -> None:
         """Wait until the StatefulSet has adopted its pods."""
+        if self.resize.postponed:
+            return
         for _ in poll(stateful_set.CONTROLLER_SECONDS, interval=0.2):
             pods = [pod for pod in self.kube.servers(self.cluster) if not is_terminating(pod)]
             orphans = [name_of(pod) for pod in pods if not pod["metadata"].get("ownerReferences")]
@@ -125,12 +137,26 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs]):
             self.growth.wait(options.timeout_seconds)
         except TimedOut as error:
             changed = "" if postponed else f" The claim template and the spec already have {self.size}."
-            raise TimedOut(
-                f"{error}{changed} For details, run: kubectl describe pvc -n {options.namespace}. Run {NAME} again to "
-                "keep waiting. If the volumes cannot grow, replace them one at a time with rebuild-member."
-            ) from error
+            claims = read_claims(self.kube, self.resource)
+            small = {claim.name: claim.pod for claim in claims if claim.in_use and not claim.holds(self.size)}
+            events = "".join(f" Event: {each.rstrip('.')}." for each in resize_warnings(self.kube, small))
+            servers = self.resource.server_count
+            outage = [each for each in too_few_servers(servers) if each in str(error)]
+            inspect = advice.manual(
+                f"Correct what the driver reports:\nkubectl describe pvc -n {options.namespace} {' '.join(small)}",
+                "The volumes did not grow. Some drivers expand only volumes that no pod uses.",
+            )
+            rebuilds = [] if postponed else replacement_advice(self.kube, self.resource, list(small.values()))
+            ways = outage_advice(NAME, options, outage, servers) or [inspect, *rebuilds]
+            raise TimedOut(f"{error}{events}{changed}", advice=ways) from error
+        fixed = [claim.pod for claim, _ in self.resize.fixed if claim.in_use]
+        if not fixed and (self.resize.expand or self.interrupted):
+            with suppress(StepError):  # The volumes have grown, whatever else keeps a server down.
+                restarts.wait_for_servers()
         if postponed:
-            raise StepError(postponed)
+            retry = again(NAME, options, "").command(options.namespace)
+            raise StepError(postponed, advice=[advice.manual(f"Correct that, and run:\n{retry}", postponed)])
+        advice.offer(*replacement_advice(self.kube, self.resource, fixed))
 
     def outputs(self, summary: str) -> ResizeStorageOutputs:
         return ResizeStorageOutputs(

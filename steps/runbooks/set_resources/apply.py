@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.pods import name_of, why_not_ready
+from steps.clients.kube.errors import Conflict, NotFound
+from steps.clients.kube.pods import is_terminating, name_of, why_not_ready
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.option_file import has_value
 from steps.cluster.client import Kube
@@ -15,15 +17,17 @@ from steps.cluster.config import stored
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.operator.images import pause_updates, resume_updates
 from steps.cluster.operator.resources import server_resources, template_resources, write_resources
+from steps.cluster.restarts.down_members import wait_for_members
 from steps.cluster.restarts.restart import RestartEvent, restart
-from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, RestartOptions
-from steps.cluster.restarts.revisions import outdated_identities, update_revision
-from steps.cluster.waiting import read_cluster
+from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, START_SECONDS, RestartOptions
+from steps.cluster.restarts.revisions import outdated_identities, outdated_pods, update_revision
+from steps.cluster.waiting import ClusterSnapshot, read_cluster
 from steps.core.documents import lookup
 from steps.core.errors import StepError, VerdictAborted
 from steps.core.log import log
 from steps.runbooks.set_resources.buffer_pool import POOL, Pool, config_with_pool, resize_members
 from steps.runbooks.set_resources.plan import Change
+from steps.runbooks.set_resources.rescue import of_other_version, starved_pods
 from steps.runbooks.set_resources.sizes import differences
 from steps.runbooks.set_resources.survey import read_servers
 
@@ -53,6 +57,8 @@ class Rollout:
         lock: The cluster lock, which the caller holds.
         on_progress: Called for each restart and switchover.
         stop_reason: Polled during the run. A non-empty result stops it.
+        down: The members that did not return during a rescue.
+        is_partial: Whether a rescue had to leave the running servers alone.
     """
 
     kube: Kube
@@ -64,6 +70,8 @@ class Rollout:
     pending_seconds: int
     on_progress: Callable[[RestartEvent], None]
     stop_reason: Callable[[], str]
+    down: Sequence[str] = ()
+    is_partial: bool = False
 
     def run(self) -> None:
         """Apply and verify the change. Nothing is rolled back here."""
@@ -81,6 +89,14 @@ class Rollout:
                 pause_updates(self.kube, self.cluster)
             write_resources(self.kube, self.cluster, spec=resources, template=resources)
             log("resources-stored", cluster=self.cluster, resources=resources)
+        if self.change.is_rescue:
+            seconds = self.options.member_seconds or START_SECONDS
+            self.down = wait_for_members(self.kube, self.cluster, self.credentials, seconds, self._replace_starved)
+            pods = self.kube.servers(self.cluster)
+            is_upgrading = of_other_version(pods, self.kube.get("statefulsets", self.cluster))
+            self.is_partial = bool(self.down or is_upgrading) or (len(pods) < 3 and not self.options.allow_outage)
+            if self.is_partial:
+                return
         # If no pod is outdated, this only waits for a member that an interrupted attempt left restarting.
         identities = outdated_identities(self.kube, self.cluster, update_revision(self.kube, self.cluster))
         restart(
@@ -93,6 +109,18 @@ class Rollout:
             stop_reason=self._check_pods,
         )
         self._resize(shrink_only=False)
+
+    def _replace_starved(self, snapshot: ClusterSnapshot) -> bool:
+        """Delete the starved pods that have the old resources. Return whether a pod is yet to get a node."""
+        self._check()
+        starved = starved_pods(snapshot)
+        spared = of_other_version(starved, self.kube.get("statefulsets", self.cluster))
+        for pod in outdated_pods(starved, update_revision(self.kube, self.cluster)):
+            if not is_terminating(pod) and name_of(pod) not in spared:
+                with suppress(NotFound, Conflict):
+                    self.kube.delete("pods", name_of(pod), uid=pod["metadata"]["uid"])
+                    log("pod-deleted", pod=name_of(pod), why="it does not run with the old resources")
+        return not all(pod["spec"].get("nodeName") for pod in starved)
 
     def _resize(self, *, shrink_only: bool) -> None:
         size = self.change.pool
@@ -123,6 +151,8 @@ class Rollout:
     def verify(self) -> None:
         """Re-enable rolling updates if all members are ONLINE and have the new values. Otherwise raise StepError."""
         self._check_pods()
+        if self.is_partial:
+            return
         snapshot = read_cluster(self.kube, self.cluster, self.credentials)
         if not snapshot.topology.is_whole:
             raise StepError(f"The group is degraded after the change: {snapshot.topology.summary()}.")

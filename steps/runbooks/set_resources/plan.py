@@ -44,14 +44,23 @@ class Change:
     pool: int | None
 
     @property
+    def is_rescue(self) -> bool:
+        """Whether the change ends OOM kills. It is then planned without reading the pools, and is never rolled back."""
+        return not self.old_pools
+
+    @property
     def restarts(self) -> bool:
-        return self.resources not in (None, self.old_template)
+        return self.is_rescue or self.resources not in (None, self.old_template)
 
     @property
     def resizes(self) -> bool:
         """Whether a member runs with another pool size than requested, or would get one from mysqld-auto.cnf."""
         sizes = {size for pool in self.old_pools.values() for size in (pool.size, pool.persisted) if size}
         return self.pool is not None and sizes != {self.pool}
+
+    @property
+    def grows(self) -> bool:
+        return any((self.pool or 0) > pool.size for pool in self.old_pools.values())
 
     @property
     def shrinks(self) -> bool:
@@ -122,7 +131,7 @@ def largest_pool(pools: Mapping[str, Pool], files: StoredConfig) -> int:
     """Return the largest pool that a member has now, or would have after a restart or a rebuild."""
     stored = settings_of(files.config_map).get(POOL)
     sizes = [max(pool.size, pool.persisted or 0) for pool in pools.values()]
-    return max(*sizes, parse_pool(stored) if stored else 0)
+    return max([*sizes, parse_pool(stored) if stored else 0])
 
 
 def needed_memory(pool: int) -> int:

@@ -38,6 +38,8 @@ def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> str:
         StepError: The rollback is incomplete, for example because a member stays down.
     """
     change = Change.of(lock.previous_state)
+    if change.is_rescue:
+        return "The new resources are kept, because servers were killed with the old ones."
     credentials = root_credentials(kube, kube.cluster(cluster))
 
     def restore_pools(*, shrink_only: bool) -> None:
@@ -49,9 +51,8 @@ def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> str:
     if not change.shrinks:
         _restore_config(kube, cluster, change)
         restore_pools(shrink_only=True)
-    if change.restarts:
-        pause_updates(kube, cluster)
     if change.resources is not None:
+        pause_updates(kube, cluster)
         write_resources(kube, cluster, spec=change.old_spec, template=change.old_template)
     _restore_config(kube, cluster, change)
     revision = update_revision(kube, cluster)
@@ -68,7 +69,7 @@ def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> str:
         options = RestartOptions(original_identities=outdated_identities(kube, cluster, revision), allow_outage=True)
         restart(kube, cluster, credentials, options, workflow=lock.workflow, on_progress=RestartEvent.write_log)
         restore_pools(shrink_only=False)
-    if change.restarts:
+    if change.resources is not None:
         resume_updates(kube, cluster)
     return f"The change was rolled back. {rebuild_advice(cluster, down) if down else 'All members are ONLINE.'}"
 

@@ -1,9 +1,13 @@
 """The declaration of `set-resources`."""
 
-from steps.core.runbook import PREFLIGHT, Declaration, Disruption
+from steps.core.runbook import PREFLIGHT, REPAIR, REPAIR_PRIORITY, Declaration, Disruption
 
+# More memory ends a crash loop, so the runbook counts as a repair and does not wait for a backup or a comparison.
 RUNBOOK = Declaration(
     name="set-resources",
+    lock=REPAIR,
+    limited=False,
+    priority=REPAIR_PRIORITY,
     changes=("size", "settings"),
     disruptions={"set-resources": Disruption.RESTART},
     rollback="steps.runbooks.set_resources.rollback:rollback_from_lock",

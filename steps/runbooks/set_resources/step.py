@@ -7,13 +7,23 @@ from dataclasses import dataclass
 
 import click
 
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.quantities import amount
 from steps.cluster import options as shared
+from steps.cluster.locks.queue import unfinished_rollback
+from steps.cluster.locks.record import SUSPENDED, ClusterLock
+from steps.cluster.login import find_login
+from steps.cluster.operator.images import resume_updates
 from steps.cluster.operator.resources import spec_fragment
 from steps.cluster.resource import Cluster
+from steps.cluster.restarts.refusals import again, outage_advice
 from steps.cluster.restarts.restart import reasons_not_to_restart
 from steps.cluster.restarts.restart_plan import RestartOptions
+from steps.cluster.restarts.revisions import outdated_pods, update_revision
 from steps.cluster.spec import gitops
+from steps.cluster.waiting import read_cluster
+from steps.core import advice
+from steps.core.advice import Risk
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
@@ -24,11 +34,13 @@ from steps.orchestration.frame.measured import MeasuredChange
 from steps.orchestration.measured import MeasuredRun, measured_output
 from steps.runbooks.set_resources.apply import Rollout
 from steps.runbooks.set_resources.plan import Change
+from steps.runbooks.set_resources.rescue import keeping_memory, plan_rescue
 from steps.runbooks.set_resources.rollback import roll_back
 from steps.runbooks.set_resources.runbook import RUNBOOK
-from steps.runbooks.set_resources.sizes import parse_cpu, parse_pool
+from steps.runbooks.set_resources.sizes import format_amount, parse_cpu, parse_pool
 from steps.runbooks.set_resources.survey import Request, survey
 
+NAME = RUNBOOK.name
 MEMORY = Text("an amount of memory", "0-9.kKMGTPi", 20, first="0-9", form="size", example="4Gi")
 
 
@@ -61,6 +73,12 @@ class SetResourcesOptions(shared.RunOptions):
     )
     allow_outage: bool = option_field(shared.allow_restart_outage)
     dry_run: bool = option_field(shared.dry_run)
+    sync_paused: bool = option_field(
+        type=click.BOOL,
+        default=False,
+        help="Confirm that you have paused the Argo CD or Flux sync until Git has the new memory limit. This is "
+        "required to grow the buffer pool if either tool manages the cluster.",
+    )
 
 
 @dataclass(frozen=True)
@@ -77,6 +95,7 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs]):
     declaration = RUNBOOK
     warnings: Sequence[str] = ()
     git_change = ""
+    suspended: ClusterLock | None = None
 
     def plan(self) -> Plan:
         options = self.options
@@ -88,29 +107,51 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs]):
             saved = self.interrupted.previous_state
             self._adopt(Change.of(saved), saved.get("warnings", []))
             return Plan()
-        reasons = reasons_not_to_restart(self.snapshot, allow_outage=True)
-        if reasons or self.lock_refusals():
-            return Plan(refusals=reasons)  # The survey needs every server. The frame reports the lock.
-
-        planned = survey(self.kube, self.snapshot, self.credentials, request, self.restart_options)
+        planned = None
+        if request.memory:
+            login = find_login(self.kube, self.resource).credentials
+            planned = plan_rescue(self.kube, read_cluster(self.kube, self.cluster, login), request)
+        if planned is None:
+            reasons = reasons_not_to_restart(self.snapshot, allow_outage=True)
+            if reasons or self.lock_refusals():
+                return Plan(refusals=reasons)  # The survey needs every server. The frame reports the lock.
+            planned = survey(self.kube, self.snapshot, self.credentials, request, self.restart_options)
+        else:
+            self.suspended = unfinished_rollback(self.kube, self.resource, self.workflow)
         change, reasons = planned.change, planned.refusals
         if options.measure and not change.restarts:
             consequence = "downtime cannot be measured: set measure=false"
             reasons += self.snapshot.cluster_set.replica_refusals(self.cluster, consequence)
         if reasons:
-            return Plan(refusals=reasons)
+            return Plan(refusals=reasons, advice=outage_advice(NAME, options, reasons, self.resource.server_count))
+        manager = gitops.manager_of(self.resource)
+        if change.grows and manager and manager.syncs and not options.sync_paused:
+            reason = (
+                f"{manager} manages {self.cluster}, and a sync could restore a memory limit that the larger buffer "
+                f"pool exceeds. Pause the sync ({manager.pause}), and confirm that with sync-paused"
+            )
+            return Plan(refusals=[reason], advice=[again(NAME, options, f"{reason}.", sync_paused=True)])
         log("plan-made", cluster=self.cluster, changes=change.lines(), plan="; ".join(planned.steps))
         self._adopt(change, planned.warnings)
         return Plan(
             warnings=planned.warnings,
-            scope=change.scope(),
+            scope=[*change.lines(), *planned.steps] if change.is_rescue else change.scope(),
             text="\n".join([f"On cluster {self.cluster}:", *self._values(), "It would:", *numbered(planned.steps)]),
             nothing_to_do=f"{self.cluster} already has these resources." if change.is_empty else "",
-            state={**change.state(), "warnings": planned.warnings},
+            state={
+                **change.state(),
+                "warnings": planned.warnings,
+                SUSPENDED: self.suspended and self.suspended.stored(),
+            },
             seconds=RUNBOOK.rollback_seconds * self.resource.server_count,
         )
 
+    def lock_refusals(self) -> list[str]:
+        return [] if self.suspended else super().lock_refusals()
+
     def apply(self) -> None:
+        if suspended := self.held.lock.suspended:
+            self.held.save({SUSPENDED: keeping_memory(suspended, self.options.memory).stored()})
         self.rollout = Rollout(
             kube=self.kube,
             cluster=self.cluster,
@@ -128,10 +169,30 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs]):
         except StepError as error:
             if reason := self.stop_reason():
                 raise Temporary(f"Stopped: {reason}. A retry resumes, or the exit handler rolls back.") from error
+            if self.change.is_rescue and "(OOMKilled)" in str(error):
+                memory = format_amount("memory", 2 * amount(self.options.memory))
+                error.advice.append(
+                    again(NAME, self.options, "A server was killed with the new limit too.", memory=memory)
+                )
             raise
 
     def verify(self) -> None:
         self.rollout.verify()
+
+    def conclude(self) -> None:
+        if not self.change.is_rescue:
+            super().conclude()
+            return
+        if down := ", ".join(self.rollout.down):
+            self.warnings = [*self.warnings, f"not ONLINE yet: {down}."]
+        if not (outdated := outdated_pods(self.kube.servers(self.cluster), update_revision(self.kube, self.cluster))):
+            resume_updates(self.kube, self.cluster)
+            return
+        reason = f"{', '.join(map(name_of, outdated))} must still restart to get the new resources."
+        self.warnings = [*self.warnings, reason]
+        if down:
+            advice.offer(advice.submit("repair-cluster", f"Not ONLINE: {down}.", cluster=self.cluster, dry_run=False))
+        advice.offer(again(NAME, self.options, reason, Risk.DOWNTIME, allow_outage=self.resource.server_count < 3))
 
     def roll_back(self) -> str:
         return roll_back(self.kube, self.cluster, self.held.lock)
@@ -141,13 +202,18 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs]):
             return outputs_of(self, summary, self.warnings, self.git_change)
         outcome = "changed and verified" if self.verified else "this change failed"
         summary = self.summary_after([f"{self.cluster}: {outcome}", *self._values()])
-        return outputs_of(self, summary, self.warnings, self.git_change if self.verified else "")
+        return outputs_of(
+            self, summary, self.warnings, self.git_change if self.verified or self.change.is_rescue else ""
+        )
 
     def _adopt(self, change: Change, warnings: Sequence[str]) -> None:
         self.change = change
         self.warnings = warnings
         self.git_change = _git_change(self.resource, change)
         self.measures &= change.restarts or change.resizes
+        if change.is_rescue:
+            self.measures = False
+            self.credentials = find_login(self.kube, self.resource).credentials
 
     def _values(self) -> list[str]:
         return [f"  {line}" for line in self.change.lines()]
@@ -157,7 +223,8 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs]):
 def set_resources(options: SetResourcesOptions) -> SetResourcesOutputs:
     """Change the CPU, the memory and the buffer pool of every server, with at most one switchover.
 
-    The change is rolled back if a pod stays Pending or is killed for lack of memory.
+    The change is rolled back if a pod stays Pending or is killed for lack of memory, unless servers were already down
+    because of OOM kills.
     """
     return SetResources(options).run()
 
@@ -179,5 +246,5 @@ def _git_change(cluster: Cluster, change: Change) -> str:
     spec = {"mycnf": change.files.mycnf} if change.files.mycnf != change.old_files.mycnf else {}
     if change.resources is None or change.resources == change.old_spec:
         return gitops.announce(cluster, spec)
-    advice = "Keep the other containers and fields of podSpec."
-    return gitops.announce(cluster, spec | spec_fragment(change.resources), advice)
+    note = "Keep the other containers and fields of podSpec."
+    return gitops.announce(cluster, spec | spec_fragment(change.resources), note)

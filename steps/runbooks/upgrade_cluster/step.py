@@ -22,10 +22,18 @@ from steps.cluster.locks.hold import interrupted_run
 from steps.cluster.operator.images import resume_updates, tags
 from steps.cluster.policy import approved_plan, protection
 from steps.cluster.resource import Cluster
-from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, SPARED, RestartOptions, server_instance
+from steps.cluster.restarts.refusals import again
+from steps.cluster.restarts.restart_plan import (
+    SERVER_CONTAINER,
+    SPARED,
+    RestartOptions,
+    server_instance,
+    too_few_servers,
+)
 from steps.cluster.spec import gitops
 from steps.cluster.spec.innodbcluster import VERSION, release_of
 from steps.cluster.waiting import ClusterSnapshot, read_cluster
+from steps.core.advice import Advice, Risk
 from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
@@ -37,7 +45,7 @@ from steps.orchestration.measured import measured_output
 from steps.runbooks.upgrade_cluster.compatibility import ACCEPTABLE
 from steps.runbooks.upgrade_cluster.plan import Plan
 from steps.runbooks.upgrade_cluster.preflight import UpgradeRequest, parse_request, preflight
-from steps.runbooks.upgrade_cluster.revert import git_change
+from steps.runbooks.upgrade_cluster.revert import git_change, sync_refusals
 from steps.runbooks.upgrade_cluster.roll import RollingUpgrade
 from steps.runbooks.upgrade_cluster.rollback import NAME, ROLLBACK_FAILED, try_rollback
 from steps.runbooks.upgrade_cluster.runbook import RUNBOOK
@@ -147,13 +155,31 @@ def check_upgrade(options: CheckUpgradeOptions) -> CheckUpgradeOutputs:
         # A real upgrade asks for the update in Git later, because Git must not change if the backup fails.
         change = "" if plan.path.refused else git_change(resource, str(request.version))
         if plan.refusals:
-            raise Refused.because(plan.refusals, CheckUpgradeOutputs(False, False, summary, change))
+            raise Refused.because(
+                plan.refusals, CheckUpgradeOutputs(False, False, summary, change), _acceptance(plan, resource, options)
+            )
         return CheckUpgradeOutputs(plan.make_backup, False, summary, change)
     if protection.asks_for_approval(options.namespace, options.cluster):
         terms = wrapped(approved_plan.request(plan.scope()), indent=0)
         return CheckUpgradeOutputs(False, False, "\n".join([frame.AWAITS_APPROVAL, summary, *terms]))
     approved_plan.require_covered(plan.scope())
     return CheckUpgradeOutputs(plan.make_backup, True, summary)
+
+
+def _acceptance(plan: Plan, cluster: Cluster, options: CheckUpgradeOptions) -> list[Advice]:
+    """Return the run that passes the checks, if parameters can lift all refusals."""
+    stopping = [each for each in plan.findings if each.stops and each.name in ACCEPTABLE]
+    lifted = {
+        "allow_outage": too_few_servers(cluster.server_count),
+        "make_backup": [plan.backup],
+        "sync_paused": sync_refusals(cluster, str(plan.path.target)),
+    }
+    if set(plan.refusals).difference(map(str, stopping), *lifted.values()):
+        return []
+    changes = {name: True for name, reasons in lifted.items() if set(reasons) & set(plan.refusals)}
+    accept = ",".join(sorted({each.name for each in stopping})) or None
+    reason = f"The upgrade needs your consent: {'; '.join(plan.refusals)}."
+    return [again(NAME, options, reason, Risk.DOWNTIME, accept=accept, **changes)]
 
 
 class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs]):

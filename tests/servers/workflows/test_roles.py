@@ -112,7 +112,8 @@ ACCOUNTS_BY_MODULE = {
     ],
     "cluster/tls.py": [RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, GAME_DAYS, CONFIG, UPGRADES, "tiphys-binlogs", REBUILDS],
     "cluster/spec/quota.py": [RUNBOOKS, VERIFICATIONS, "tiphys-clones"],
-    "cluster/restarts/down_members.py": [SET_RESOURCES, CONFIG, UPGRADES, REAP],
+    "cluster/restarts/down_members.py": [SET_RESOURCES, "tiphys-resizes", CONFIG, UPGRADES, REAP],
+    "cluster/login.py": [RUNBOOKS, SET_RESOURCES, "tiphys-resizes"],
     "cluster/operator/old_server.py": [RUNBOOKS],
     "cluster/operator/old_volumes.py": [RUNBOOKS],
     "cluster/spec/references.py": [RUNBOOKS, VERIFICATIONS],
@@ -211,8 +212,8 @@ VERBS |= dict.fromkeys(("patch", "label", "annotate"), "PATCH x")
 ARGO_ROLES = ("tiphys-executor", "tiphys-events", "tiphys-calendar", "tiphys-watch")
 """Roles that Argo's own components use."""
 
-LEGACY_PERMISSIONS = [("pods/exec", "create")]
-"""Permissions that only older Kubernetes clients need."""
+LEGACY_PERMISSIONS = [("pods/exec", "create"), ("innodbclusters/finalizers", "update")]
+"""Permissions that only older Kubernetes clients or optional admission plugins need."""
 
 
 @functools.cache

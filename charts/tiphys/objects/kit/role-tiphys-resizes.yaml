@@ -69,6 +69,12 @@ rules:
   - apiGroups:
       - ''
     resources:
+      - events
+    verbs:
+      - list
+  - apiGroups:
+      - ''
+    resources:
       - secrets
     verbs:
       - get

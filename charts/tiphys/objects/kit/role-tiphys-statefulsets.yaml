@@ -13,3 +13,9 @@ rules:
       - statefulsets
     verbs:
       - create
+  - apiGroups:
+      - mysql.oracle.com
+    resources:
+      - innodbclusters/finalizers
+    verbs:
+      - update

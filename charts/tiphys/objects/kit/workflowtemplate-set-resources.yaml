@@ -13,6 +13,8 @@ metadata:
       or is killed for lack of memory, all changes are rolled back. `dry-run` shows the plan.
 
       In a cluster of one or two servers, a restart needs `allow-outage`.
+
+      If servers are down after OOM kills, they get the new `memory` first, and nothing is rolled back.
     workflows.argoproj.io/description: Changes CPU, memory and the buffer pool.
     workflows.argoproj.io/title: Set resources
   labels:
@@ -53,6 +55,12 @@ spec:
         value: "false"
       - name: dry-run
         description: Show the plan without changing anything. Fails if the real run would be refused.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+      - name: sync-paused
+        description: Confirm that you have paused the Argo CD or Flux sync until Git has the new memory limit. This is required to grow the buffer pool if either tool manages the cluster.
         enum:
           - "true"
           - "false"
@@ -120,6 +128,7 @@ spec:
           - "--measure={{inputs.parameters.measure}}"
           - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--sync-paused={{inputs.parameters.sync-paused}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -145,7 +154,7 @@ spec:
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
           - name: TIPHYS_MUTEXES
-            value: cluster-{cluster},change-{cluster}
+            value: change-{cluster}
         image: '@IMAGE@'
         resources:
           limits:
@@ -175,6 +184,7 @@ spec:
           - name: measure
           - name: allow-outage
           - name: dry-run
+          - name: sync-paused
           - name: can-ask
             value: "false"
       outputs:
@@ -472,6 +482,8 @@ spec:
                   value: '{{workflow.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: sync-paused
+                  value: '{{workflow.parameters.sync-paused}}'
                 - name: can-ask
                   value: "true"
             template: set-resources-gate-set-resources-run
@@ -502,60 +514,7 @@ spec:
           - name: measure
           - name: allow-outage
           - name: dry-run
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.set-resources.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: wait-for-repairs
-            template: set-resources-gate-set-resources-run-wait-for-repairs-lock
-        - - name: set-resources
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: cpu
-                  value: '{{inputs.parameters.cpu}}'
-                - name: memory
-                  value: '{{inputs.parameters.memory}}'
-                - name: buffer-pool
-                  value: '{{inputs.parameters.buffer-pool}}'
-                - name: pending-timeout-seconds
-                  value: '{{inputs.parameters.pending-timeout-seconds}}'
-                - name: member-timeout-seconds
-                  value: '{{inputs.parameters.member-timeout-seconds}}'
-                - name: measure
-                  value: '{{inputs.parameters.measure}}'
-                - name: allow-outage
-                  value: '{{inputs.parameters.allow-outage}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: set-resources-gate-set-resources-run-slot
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: set-resources-gate-set-resources-run-lock
-      inputs:
-        parameters:
-          - name: cluster
-          - name: cpu
-          - name: memory
-          - name: buffer-pool
-          - name: pending-timeout-seconds
-          - name: member-timeout-seconds
-          - name: measure
-          - name: allow-outage
-          - name: dry-run
+          - name: sync-paused
           - name: can-ask
       outputs:
         parameters:
@@ -590,79 +549,11 @@ spec:
                   value: '{{inputs.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: sync-paused
+                  value: '{{inputs.parameters.sync-paused}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: set-resources
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: set-resources-gate-set-resources-run-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: cpu
-          - name: memory
-          - name: buffer-pool
-          - name: pending-timeout-seconds
-          - name: member-timeout-seconds
-          - name: measure
-          - name: allow-outage
-          - name: dry-run
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.set-resources.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: set-resources
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: cpu
-                  value: '{{inputs.parameters.cpu}}'
-                - name: memory
-                  value: '{{inputs.parameters.memory}}'
-                - name: buffer-pool
-                  value: '{{inputs.parameters.buffer-pool}}'
-                - name: pending-timeout-seconds
-                  value: '{{inputs.parameters.pending-timeout-seconds}}'
-                - name: member-timeout-seconds
-                  value: '{{inputs.parameters.member-timeout-seconds}}'
-                - name: measure
-                  value: '{{inputs.parameters.measure}}'
-                - name: allow-outage
-                  value: '{{inputs.parameters.allow-outage}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: set-resources-gate-set-resources-run-lock
-      synchronization:
-        semaphores:
-          - configMapKeyRef:
-              name: tiphys-settings
-              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: wait-for-repairs
-      suspend:
-        duration: "0"
-    - name: set-resources-gate-set-resources-run-wait-for-repairs-lock
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: wait-for-repairs
-            template: wait-for-repairs
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'

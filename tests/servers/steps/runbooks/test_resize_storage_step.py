@@ -6,15 +6,21 @@ import itertools
 import subprocess
 import sys
 from contextlib import suppress
+from dataclasses import replace
 
 import pytest
 
 from steps.clients.kube.api import ExecResult
 from steps.clients.kube.errors import error_for_status
+from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
+from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.operator.data_volumes import size_in_spec, size_request, spec_with_size
+from steps.cluster.repair.pods import FINALIZERS
+from steps.cluster.restarts.down_members import wait_for_members
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.core import advice
 from steps.core.errors import Refused, StepError, TimedOut
 from steps.orchestration.frame import change
 from steps.orchestration.rollback.step import roll_back
@@ -168,11 +174,12 @@ def test_fraction_of_a_byte_is_rounded_up():
     assert [plain_size(size) for size in ("1.5Gi", "1.1Gi", "20G", "2e9")] == ["1.5Gi", "1127Mi", "20G", "1908Mi"]
 
 
-def test_class_without_expansion_changes_the_template_and_prints_rebuilds(kube):
+def test_class_without_expansion_changes_the_template_and_advises_rebuilds(kube):
+    advice.take_offered()
     servers = Servers(kube, allowed=False)
     outputs = servers.resize()
     assert servers.sizes() == ("20Gi", "20Gi") and servers.capacities() == ["5Gi"] * 3
-    assert outputs.summary.count("tiphys submit rebuild-member") == len(outputs.needs_rebuild.split(",")) == 3
+    assert [each.parameters["member"] for each in advice.take_offered()] == outputs.needs_rebuild.split(",")
 
 
 def test_timeout_leaves_the_new_size_which_can_be_corrected(kube):
@@ -183,17 +190,18 @@ def test_timeout_leaves_the_new_size_which_can_be_corrected(kube):
         assert servers.sizes() == (size, size) and servers.lock() is None
 
 
-@pytest.mark.parametrize("resource", ["persistentvolumeclaims", "statefulsets"])
-def test_rejected_dry_run_is_a_refusal(kube, monkeypatch, resource):
+@pytest.mark.parametrize(("resource", "size"), [("persistentvolumeclaims", "5Gi"), ("statefulsets", "20Gi")])
+def test_rejected_dry_run_stops_only_what_it_must(kube, monkeypatch, resource, size):
     def reject(method, path, query):
         if resource in path and query.get("dryRun"):
             raise error_for_status(403, "exceeded quota", "write")
 
     servers = Servers(kube)
     intercept(monkeypatch, reject)
-    with pytest.raises(Refused, match=r"nothing was changed.*\(exceeded quota\)"):
+    with pytest.raises(StepError, match="exceeded quota") as raised:
         servers.resize()
-    assert servers.sizes() == ("5Gi", "5Gi") and servers.capacities() == ["5Gi"] * 3
+    assert isinstance(raised.value, Refused) == (size == "5Gi")
+    assert servers.sizes() == ("5Gi", "5Gi") and servers.capacities() == [size] * 3
 
 
 @pytest.mark.parametrize("recovery", ["retry", "reap"])
@@ -293,6 +301,7 @@ def test_running_servers_are_not_restarted_without_a_view_of_the_group(kube):
 
 def test_policy_that_would_change_the_pod_template_is_a_refusal(kube, monkeypatch):
     servers = Servers(kube)
+    servers.expand_claims()
     monkeypatch.setattr(Kube, "create", lambda *_, **__: {"spec": {"template": {}}})
     with pytest.raises(Refused, match="would restart all servers"):
         servers.resize()
@@ -312,5 +321,51 @@ async def test_local_operator_ignores_edits_and_creates_no_missing_stateful_set(
     kube.delete("statefulsets", servers.name, orphan=True)
     eventually(lambda: kube.find("statefulsets", servers.name) is None)
     await reconcile()
-    with pytest.raises(Refused, match="is missing or being deleted"):
+    with pytest.raises(StepError, match="is missing or being deleted"):
         servers.resize()
+    assert servers.capacities() == ["20Gi"] * 3
+
+
+def test_cure_suspends_a_rollback_but_not_an_active_run(kube):
+    servers = Servers(kube)
+    active = cluster_lock.ClusterLock("other", "set-config", cluster_lock.now(), expires=cluster_lock.now(3600))
+    cluster_lock.acquire(kube, servers.name, active)
+    with pytest.raises(Refused, match="is locked"):
+        servers.resize()
+    for size, lock in (("6Gi", waiting(active, ["db-2"], others_done=True)), ("7Gi", replace(active, expires=""))):
+        cluster_lock.acquire(kube, servers.name, lock)
+        servers.resize(size)
+        assert servers.capacities() == [size] * 3 and servers.lock() == lock
+
+
+def test_cure_restarts_nothing_after_an_error_on_the_node(kube):
+    servers = Servers(kube, "never")
+    servers.set_status(0, CRASHED, ready=False)
+    status = {
+        "conditions": [{"type": each, "status": "True"} for each in ("FileSystemResizePending", "NodeResizeError")]
+    }
+    kube.patch("persistentvolumeclaims", f"datadir-{servers.name}-0", {"status": status}, subresource="status")
+    with pytest.raises(TimedOut, match="NodeResizeError") as raised:
+        servers.resize(timeout_seconds=0, restart_after_seconds=0)
+    assert raised.value.outputs.restarted == ""
+
+
+def test_cure_quotes_a_driver_that_expands_only_detached_volumes(kube):
+    servers = Servers(kube, "never")
+    claim = {"kind": "PersistentVolumeClaim", "name": f"datadir-{servers.name}-0", "namespace": "tiphys"}
+    event = {"involvedObject": claim, "type": "Warning", "message": "CSI driver only supports offline expansion"}
+    kube.create("events", {"metadata": {"name": servers.name}, **event})
+    with pytest.raises(TimedOut, match="only supports offline expansion") as raised:
+        servers.resize(timeout_seconds=0)
+    assert [each.runbook for each in raised.value.advice] == ["", *["rebuild-member"] * 3]
+
+
+def test_cure_or_rollback_releases_only_deleted_and_stopped_pods(kube):
+    servers = Servers(kube)
+    for ordinal, container in enumerate((CRASHED, RUNNING, CRASHED)):
+        servers.set_status(ordinal, container, ready=False)
+        kube.patch("pods", f"{servers.name}-{ordinal}", {"metadata": {"finalizers": [*FINALIZERS, "example.com/x"]}})
+        if ordinal < 2:
+            kube.delete("pods", f"{servers.name}-{ordinal}")
+    wait_for_members(kube, servers.name, Credentials("root", ""), 0)
+    assert [len(pod["metadata"]["finalizers"]) for pod in kube.servers(servers.name)] == [1, 3, 3]

@@ -1,5 +1,6 @@
 """Tests of what an approval of set-resources, set-config and upgrade-cluster covers, against a real group."""
 
+import shlex
 from datetime import UTC, datetime
 
 import pytest
@@ -90,3 +91,26 @@ def test_upgrade_is_refused_if_it_would_restart_another_server(kube, approve, ap
         with pytest.raises(Refused, match=r"does not cover this: restart demo-2\."):
             run_step(step, *UPGRADE)
     assert applied == ["upgrade-cluster"]
+
+
+def advised_arguments(error):
+    [entry] = error.advice
+    words = shlex.split(entry.action("tiphys").splitlines()[-1])
+    return [f"--{word}" for word in words if "=" in word]
+
+
+def test_larger_pool_needs_a_paused_sync_but_more_memory_does_not(kube, applied):
+    kube.label("innodbclusters", "demo", {"kustomize.toolkit.fluxcd.io/name": "db"})
+    run_step(set_resources, *RESOURCES)
+    with pytest.raises(Refused, match="flux suspend") as raised:
+        run_step(set_resources, *RESOURCES, "--buffer-pool=2G")
+    assert raised.value.advice[0].manual
+    run_step(set_resources, *advised_arguments(raised.value))
+    assert applied == ["set-resources"] * 2
+
+
+def test_refused_upgrade_advises_a_run_with_a_paused_sync(kube):
+    kube.label("innodbclusters", "demo", {"kustomize.toolkit.fluxcd.io/name": "db"})
+    with pytest.raises(Refused) as raised:
+        run_step(check_upgrade, *UPGRADE, "--dry-run=true")
+    assert run_step(check_upgrade, *advised_arguments(raised.value)).goes_on

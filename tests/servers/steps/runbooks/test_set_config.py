@@ -344,7 +344,7 @@ def test_rollback_restores_the_others_and_finishes_when_a_member_returns(
     pods.kube.patch("pods", "demo-2", {"status": {"podIP": None}}, subresource="status")
     for stall_seconds in (0.0, 3600.0):  # The second attempt does not wait again.
         monkeypatch.setattr(down_members, "STALL_SECONDS", stall_seconds)
-        with pytest.raises(StepError, match="rebuild-member -p cluster=demo -p member=demo-2 -p accept=unreachable"):
+        with pytest.raises(StepError, match="Not ONLINE: demo-2"):
             undo.roll_back_run.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
     assert values_on_members(pods, "max_connections") == [151, 151, 300] and read(pods.kube, "demo") == FILES
     lock = cluster_lock.read(pods.kube.cluster("demo"))

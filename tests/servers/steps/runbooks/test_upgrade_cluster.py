@@ -112,7 +112,7 @@ def test_rollback_does_not_wait_for_a_dead_member(
     stored = cluster_lock.read(kube.cluster("demo"))
     paused = updates_paused(kube.get("statefulsets", "demo"))
     platform.report_running(dead)
-    assert f"rebuild-member -p cluster=demo -p member={dead}" in outcome and platform.version() == INSTALLED
+    assert f"Not ONLINE: {dead}" in outcome and platform.version() == INSTALLED
     assert outcome.startswith(ROLLBACK_FAILED) == paused == another_was_upgraded
     assert stored is not None and stored.waiting_for == ([dead] if another_was_upgraded else [])
     roll_back_run.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)

@@ -1,0 +1,28 @@
+# Rendered by `tiphys render` from the source of manifests/base; do not change this file.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tiphys-pod-finalizers
+  labels:
+    app.kubernetes.io/part-of: tiphys
+  namespace: '@NAMESPACE@'
+roleRef:
+  kind: Role
+  name: tiphys-pod-finalizers
+  apiGroup: rbac.authorization.k8s.io
+subjects:
+  - kind: ServiceAccount
+    name: tiphys-resources
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-resizes
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-config
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-upgrades
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-reap
+    namespace: '@NAMESPACE@'
