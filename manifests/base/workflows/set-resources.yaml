@@ -154,6 +154,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
           - name: TIPHYS_MUTEXES
             value: change-{cluster}
+          - name: TIPHYS_RUNBOOK
+            value: set-resources
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -239,9 +241,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_requested_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -362,6 +365,8 @@ spec:
                 optional: true
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+          - name: TIPHYS_RUNBOOK
+            value: set-resources
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -396,9 +401,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_approved_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -586,6 +592,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: set-resources
         image: ghcr.io/tiphys/step:0.4.0
         resources:
           limits:
@@ -607,9 +615,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:

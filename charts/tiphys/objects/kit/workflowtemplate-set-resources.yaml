@@ -155,6 +155,8 @@ spec:
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
           - name: TIPHYS_MUTEXES
             value: change-{cluster}
+          - name: TIPHYS_RUNBOOK
+            value: set-resources
         image: '@IMAGE@'
         resources:
           limits:
@@ -240,9 +242,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_requested_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -363,6 +366,8 @@ spec:
                 optional: true
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+          - name: TIPHYS_RUNBOOK
+            value: set-resources
         image: '@IMAGE@'
         resources:
           limits:
@@ -397,9 +402,10 @@ spec:
               default: ''
               path: /tmp/outputs/internal_approved_plan
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
@@ -587,6 +593,8 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: set-resources
         image: '@IMAGE@'
         resources:
           limits:
@@ -608,9 +616,10 @@ spec:
       outputs:
         parameters:
           - name: next
+            description: What to do next, as a JSON list, best first.
             globalName: next
             valueFrom:
-              default: '[]'
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
