@@ -88,9 +88,9 @@ def small_volume(platform: Platform, pod: str) -> Iterator[None]:
     try:
         # The init container cannot do this, because it renames a directory to the volume's path.
         copy_data(folder / "seed", find())
-        for path in list((folder / "seed").iterdir()):
-            path.rename(folder / path.name)
-        (folder / "seed").rmdir()
+        # The seed is sparse, unlike a server's own files. InnoDB would crash on writing to a hole on a full volume.
+        subprocess.run(["cp", "-a", "--sparse=never", f"{folder}/seed/.", folder], check=True)
+        shutil.rmtree(folder / "seed")
         yield
     finally:
         ended.set()
@@ -125,6 +125,7 @@ def hang_commit(platform: Platform, pod: str) -> None:
     with pytest.raises(Temporary):
         # A transaction that exceeds the binlog cache would need a temporary file, so this one is small.
         sql(platform, pod, "REPLACE INTO ballast.t VALUES (2, 0, REPEAT(RANDOM_BYTES(100), 70))", seconds=3)
+    assert sql(platform, pod, "SELECT 1 FROM performance_schema.threads WHERE processlist_info LIKE 'REPLACE%'")
 
 
 def crash_on_full_volume(platform: Platform, *pods: str) -> None:

@@ -59,8 +59,7 @@ def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     resource = kube.cluster(cluster)
     holder = read(resource)
     if holder is not None and holder.workflow != lock.workflow and holder != lock.suspended:
-        advice = [multi_primary.switch_back(cluster)] if holder.operation == multi_primary.NAME else []
-        raise Refused(locked_message(cluster, holder), advice=advice)
+        raise Refused(locked_message(cluster, holder))
     journal.add(kube, cluster, lock)
     annotations: dict[str, str | None] = {ANNOTATION: _annotation(lock)}
     if SEEN_PRIMARY in resource.annotations:

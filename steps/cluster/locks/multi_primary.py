@@ -17,8 +17,6 @@ from steps.clients.kube.retry import retry_on_conflict
 from steps.cluster.client import Kube
 from steps.cluster.locks.record import held_message, read_annotation
 from steps.cluster.resource import Cluster
-from steps.core import advice
-from steps.core.advice import Advice
 from steps.core.errors import Refused
 
 ANNOTATION = "tiphys.dev/topology"
@@ -127,11 +125,6 @@ def locked_message(cluster: str, workflow: str, since: str, expires: str) -> str
         f"{since or 'an unknown time'}{until}; annotation {ANNOTATION}). Every member accepts writes, so there is no "
         "single primary to fail over from or to restart last. It needs mode=single-primary first"
     )
-
-
-def switch_back(cluster: str) -> Advice:
-    reason = f"{cluster} is in multi-primary mode, which blocks other changes."
-    return advice.submit("set-topology", reason, cluster=cluster, mode="single-primary")
 
 
 def _patch(kube: Kube, resource: Cluster, text: str | None) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Collection, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -14,7 +13,7 @@ from steps.backups.purging.survey import Survey, survey
 from steps.clients.kube.quantities import amount
 from steps.cluster import options as shared
 from steps.cluster.client import Kube
-from steps.cluster.health.storage import DISK_RESIZED
+from steps.cluster.health.storage import resize_advice
 from steps.cluster.login import find_login
 from steps.cluster.operator.data_volumes import size_in_spec
 from steps.cluster.policy.declared import with_declared
@@ -114,9 +113,8 @@ class PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs]):
         full = {pod: purge.listing.disk_bytes for pod, purge in self.purges.items() if purge.is_full}
         if not full:
             return
-        size = math.ceil(max(*full.values(), int(amount(size_in_spec(self.resource)))) / DISK_RESIZED / 2**30)
         reason = f"Purging did not free enough space on {', '.join(full)}."
-        yield advice.submit("resize-storage", reason, cluster=self.cluster, storage=f"{size}Gi")
+        yield resize_advice(self.cluster, reason, max(full.values()), int(amount(size_in_spec(self.resource))))
         ignored = {reader.name: reader.accept for reader in self.state.readers if reader.accept}
         most = self.state.plans(0, ACCEPTABLE)
         if all(most[pod].freed_bytes - self.plans[pod].freed_bytes >= MIN_FREE_BYTES for pod in full):
