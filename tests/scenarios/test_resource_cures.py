@@ -68,7 +68,6 @@ def test_more_memory_ends_a_crash_loop_beside_a_rollback(platform: Platform, ser
             assert done.phase == "Failed" and "OOMKilled" in platform.logs(done), platform.logs(done)
         else:
             done = platform.succeeds("set-resources", cluster=cluster, memory="1040Mi")
-        print(done.outputs)
         for entry in done.next:
             if entry.get("runbook") in ("repair-cluster", "set-resources"):
                 followed = platform.follow(entry)
@@ -83,3 +82,16 @@ def test_only_server_restarts_only_with_the_advised_acceptance(platform: Platfor
         assert refused.next[0]["risk"] == "downtime"
         assert platform.follow(refused.next[0]).phase == "Succeeded"
         assert_memory(platform, cluster, "520Mi")
+
+
+def test_memory_is_kept_if_the_group_does_not_return_in_time(platform: Platform) -> None:
+    with faults.limited_cluster(platform, "late", memory=faults.MEMORY) as cluster:
+        faults.oom_crash_loop(platform, "late-1", "late-2")
+        repair, finish = platform.succeeds(
+            "set-resources", cluster=cluster, memory="1Gi", member_timeout_seconds=5
+        ).next
+        del finish["parameters"]["member-timeout-seconds"]
+        for entry in (repair, finish):
+            followed = platform.follow(entry)
+            assert followed.phase == "Succeeded", platform.logs(followed)
+        assert_memory(platform, cluster, "1Gi")
