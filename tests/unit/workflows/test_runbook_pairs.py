@@ -122,7 +122,8 @@ def test_manifests_behave_as_the_declarations_predict(first: str) -> None:
 def test_safety_rules_hold_for_every_pair() -> None:
     backup = RULES["backup"]
     restarting = {name for name, each in RULES.items() if set(each.disruptions.values()) - {Disruption.SWITCH}}
-    for name in (restarting | {"restore", "load-sample-data", "backup"}) - {"rebuild-member", "resize-storage"}:
+    cures = {"rebuild-member", "resize-storage", "set-resources"}
+    for name in (restarting | {"restore", "load-sample-data", "backup"}) - cures:
         assert outcome(backup, RULES[name]) == "wait", name
     assert [outcome(backup, RULES[name]) for name in REPAIRS] == ["yield", "together", "yield", "together"]
     assert all(RULES[name].priority > backup.priority and not RULES[name].limited for name in REPAIRS)
