@@ -123,8 +123,7 @@ def locked_message(cluster: str, workflow: str, since: str, expires: str) -> str
     return (
         f"Cluster {cluster} is in multi-primary mode (set-topology, workflow {workflow or 'unknown'!r}, since "
         f"{since or 'an unknown time'}{until}; annotation {ANNOTATION}). Every member accepts writes, so there is no "
-        "single primary to fail over from or to restart last. Switch back first: tiphys submit set-topology -p "
-        f"cluster={cluster} -p mode=single-primary --wait"
+        "single primary to fail over from or to restart last. It needs mode=single-primary first"
     )
 
 
