@@ -77,6 +77,7 @@ nav:
       - cluster-down.md
       - disaster-recovery.md
   - Operate:
+      - join-guard.md
       - safety.md
       - operations.md
       - gitops.md

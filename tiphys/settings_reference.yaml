@@ -22,6 +22,7 @@
       Any value other than `off`, `false` or `no` makes [every change](safety.md#protected-clusters) need an approval.
     tiphys.dev/game-day: "`on` enables a weekly [game day](game-day.md)."
     tiphys.dev/compare-members: "`on` enables a weekly [comparison of the members](compare-members.md#every-week)."
+    tiphys.dev/join-guard: "`on` keeps the [join guard](join-guard.md) running."
     tiphys.dev/incidents: >-
       `on` starts an incident report after [a server fails](alerts.md#failed-servers) or the primary changes.
 
@@ -262,7 +263,7 @@
     tiphys.dev/artifacts: A label of the templates that need an artifact repository.
     tiphys.dev/about: An annotation with a template's full description.
     tiphys.dev/size: An annotation with the key of `resources` that applies to a step.
-    tiphys.dev/idle: The label of `schedule-binlogs` while no cluster archives binlogs.
+    tiphys.dev/idle: The label of `schedule-binlogs` while no cluster needs it.
     tiphys.dev/undelivered: The label of a ConfigMap that holds a [dead letter](webhook.md#delivery-and-dead-letters).
     tiphys.dev/probe: The label with which the hourly check sends its test event.
     tiphys.dev/check: The label of the pod that `install` and `doctor` start to check the step image.
@@ -297,7 +298,7 @@
     tiphys.dev/rebooted-at: The time at which the group was last bootstrapped.
     tiphys.dev/created-with: The MySQL and Router versions that were last applied to the pod templates.
     tiphys.dev/mysqlbackup: The MySQLBackup of a backup pod.
-    tiphys.dev/cluster-selector: A label selector for the clusters on which a CronWorkflow works.
+    tiphys.dev/cluster-selector: Alternative label selectors for the clusters on which a CronWorkflow works.
     tiphys.dev/input-artifacts: The artifacts that a step's pod reads.
     tiphys.dev/outputs: The outputs that a step's pod declares.
     tiphys.dev/network-policies: The reason why NetworkPolicies cannot be enforced for a pod.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from hera.workflows import CronWorkflow
 from hera.workflows.models import TTLStrategy
 
+from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.orchestration.schedules.idle import IDLE_LABEL, SCHEDULE
 from workflows.building.scheduled import cron_workflow
@@ -36,5 +37,5 @@ def build() -> CronWorkflow:
         successful_jobs_history_limit=1,
         failed_jobs_history_limit=1,
         ttl_strategy=TTLStrategy(seconds_after_completion=86400),
-        annotations={"tiphys.dev/cluster-selector": f"{BINLOGS_LABEL}=on"},
+        annotations={"tiphys.dev/cluster-selector": f"{BINLOGS_LABEL}=on|{JOIN_GUARD}=on"},
     )

@@ -16,7 +16,7 @@ def build() -> WorkflowTemplate:
         "schedule-binlogs-once",
         schedule_binlogs,
         title="Schedule binlog archives once",
-        summary="Starts missing archivers and replaces outdated ones.",
+        summary="Starts or replaces archivers and join guards.",
     ) as template:
         template.metrics = metrics.of_schedule("schedule-binlogs")
         container(schedule_binlogs, retry_when=None, s3=True, s3_needed=False, size=READING, evictable=True)

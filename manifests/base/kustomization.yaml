@@ -40,6 +40,7 @@ resources:
   - workflows/dispatch-failure.yaml
   - workflows/failover-drill.yaml
   - workflows/game-day.yaml
+  - workflows/guard-joins.yaml
   - workflows/import-sql.yaml
   - workflows/incident-report.yaml
   - workflows/load-sample-data.yaml

@@ -175,6 +175,7 @@ rules:
     verbs: ["get", "patch"]
 ---
 # archive-binlogs reads the InnoDBCluster and its pods, and uses the root password to create its own MySQL account.
+# guard-joins reads the same objects.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -370,13 +371,14 @@ rules:
     verbs: ["list"]
   - apiGroups: ["argoproj.io"]
     resources: ["workflowtemplates"]
-    resourceNames: ["backup", "verify-backup", "prune-backups", "game-day", "archive-binlogs", "compare-members"]
+    resourceNames:
+      ["backup", "verify-backup", "prune-backups", "game-day", "archive-binlogs", "compare-members", "guard-joins"]
     verbs: ["get"]
   # Delete replaces outdated or lost archivers. RBAC cannot restrict it to the runs of one template.
   - apiGroups: ["argoproj.io"]
     resources: ["workflows"]
     verbs: ["get", "list", "create", "delete"]
-  # schedule-binlogs labels its own CronWorkflow as idle while no cluster archives binlogs.
+  # schedule-binlogs labels its own CronWorkflow as idle while no cluster needs it.
   - apiGroups: ["argoproj.io"]
     resources: ["cronworkflows"]
     resourceNames: ["schedule-binlogs"]

@@ -35,7 +35,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 ---
-# For archive-binlogs, which only reads.
+# For archive-binlogs and guard-joins, which only read Kubernetes objects.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

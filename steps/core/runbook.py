@@ -110,6 +110,12 @@ class Declaration:
         disrupts = any(each is not Disruption.NONE for each in self.disruptions.values())
         return bool(self.changes) or self.approval or disrupts
 
+    @property
+    def joins_members(self) -> bool:
+        """Whether a run or its rollback can make a member join. A repair, which changes data, needs no restart."""
+        effects = set(self.disruptions.values()) - {Disruption.NONE}
+        return bool(effects if "data" in self.changes else effects - {Disruption.SWITCH})
+
 
 PREFLIGHT = "Runs the preflight checks and prints the plan."
 """The usual `dry_run`."""

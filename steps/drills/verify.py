@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from steps.cluster import client
+from steps.cluster.restarts.soundness import warn_of_unsound_members
 from steps.core.declare import artifact, input_file, parameter, step, target_options
 from steps.core.errors import BadParameters
 from steps.core.outputs import outputs_folder
@@ -41,5 +42,7 @@ def write_verification(measured: Measurement, folder: Path, *, keep_ledger: bool
     from steps.drills.workload.verification import save, verify
 
     path = folder / FILE
-    save(verify(client.connect(measured.namespace), measured, keep_ledger=keep_ledger), path)
+    kube = client.connect(measured.namespace)
+    save(verify(kube, measured, keep_ledger=keep_ledger), path)
+    warn_of_unsound_members(kube, measured.cluster)
     return path

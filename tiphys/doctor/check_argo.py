@@ -12,6 +12,7 @@ import yaml
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
+from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.core.report.text import join_names
 from tiphys.clients.objects import Kube, display_name
@@ -163,7 +164,8 @@ def _parallelism(kube: Kube, config: ArgoConfig) -> Iterator[Finding]:
     archivers = 0
     with suppress(Forbidden, NotFound):
         clusters = clusters_with_declared(kube.cluster)
-        archivers = sum((item["metadata"].get("labels") or {}).get(BINLOGS_LABEL) == "on" for item in clusters)
+        labels = [item["metadata"].get("labels") or {} for item in clusters]
+        archivers = sum(each.get(name) == "on" for each in labels for name in (BINLOGS_LABEL, JOIN_GUARD))
     needed = archivers + SPARE_SLOTS
     if limit >= needed:
         return
@@ -171,7 +173,9 @@ def _parallelism(kube: Kube, config: ArgoConfig) -> Iterator[Finding]:
     # A game day needs room for two Workflows, because it runs at the same time as its current drill.
     level = ERROR if limit - archivers < 2 else WARNING
     effect = "game days or all runs wait forever" if level == ERROR else "backups and cleanups may have to wait"
-    text = f"{name} allows {limit} concurrent Workflows, and binlog archivers use {archivers} of them: {effect}"
+    text = (
+        f"{name} allows {limit} concurrent Workflows, and guards and binlog archivers use {archivers} of them: {effect}"
+    )
     fix: tuple[str, ...] = (kubectl(f"label --overwrite namespace {kube.namespace} {PARALLELISM_LABEL}={needed}"),)
     if name != PARALLELISM_LABEL:
         fix = _fix(config, f"raise it to at least {needed}")

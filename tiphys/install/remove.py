@@ -188,12 +188,12 @@ def _template(run: Object) -> str:
 
 
 def _archives_binlogs(run: Object) -> bool:
-    """Return whether a run archives binlogs or starts the binlog archivers.
+    """Return whether a run is a binlog archiver or a join guard, or starts them.
 
     These runs do not block an uninstall, because they run continuously and are safe to stop.
     """
     schedule = (run["metadata"].get("labels") or {}).get("workflows.argoproj.io/cron-workflow")
-    return _template(run) == "archive-binlogs" or schedule == "schedule-binlogs"
+    return _template(run) in ("archive-binlogs", "guard-joins") or schedule == "schedule-binlogs"
 
 
 def execute(kube: Kube, removal: Removal, *, seconds: float, report: Report) -> list[str]:

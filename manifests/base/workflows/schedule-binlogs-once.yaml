@@ -4,8 +4,8 @@ kind: WorkflowTemplate
 metadata:
   name: schedule-binlogs-once
   annotations:
-    tiphys.dev/about: Starts missing archivers and replaces outdated ones. A CronWorkflow starts it.
-    workflows.argoproj.io/description: Starts missing archivers and replaces outdated ones.
+    tiphys.dev/about: Starts or replaces archivers and join guards. A CronWorkflow starts it.
+    workflows.argoproj.io/description: Starts or replaces archivers and join guards.
     workflows.argoproj.io/title: Schedule binlog archives once
   labels:
     app.kubernetes.io/part-of: tiphys

@@ -12,6 +12,7 @@ from steps.backups.loading.unlogged import purge_binary_logs
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
+from steps.cluster.join_guard import guarding_joins
 from steps.cluster.operator.cloned_servers import ClonedServers
 from steps.cluster.operator.old_volumes import MOST_SERVERS, leftover_claims
 from steps.cluster.policy.declared import may_be_on
@@ -126,4 +127,5 @@ def wait_for_members(kube: Kube, cluster: str, credentials: Credentials, load_se
 
     deadline = polling.now() + instances * (JOIN_SECONDS + load_seconds)
     goal = f"restored cluster {cluster}: {instances} members ONLINE"
-    return wait_until(kube, cluster, credentials, unmet, what=goal, deadline=deadline)
+    with guarding_joins(kube, cluster):
+        return wait_until(kube, cluster, credentials, unmet, what=goal, deadline=deadline)

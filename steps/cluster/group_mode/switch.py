@@ -100,10 +100,8 @@ def divergence_refusals(
         advice = "Multi-primary mode makes every member a primary, so run check-cluster and repair it first"
         return [f"{pod} {why}. {advice}" for pod, why in unsound.items()]
     online = [member.pod for member in topology.members if member.state == "ONLINE" and member.address]
-    accept = ",".join([DIVERGENCE, *needed])
-    parameters = f"-p cluster={topology.cluster} -p mode={mode.value} -p primary={{pod}} -p accept={accept}"
-    candidates = [preferred] if preferred else online
-    return promotion_refusals(candidates, unsound, f"set-topology -n {namespace} {parameters}")
+    parameters = {"cluster": topology.cluster, "mode": mode.value, "accept": ",".join([DIVERGENCE, *needed])}
+    return promotion_refusals([preferred] if preferred else online, unsound, "set-topology", "primary", **parameters)
 
 
 def choose(topology: Topology, credentials: Credentials, preferred: str) -> Member:

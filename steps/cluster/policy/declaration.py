@@ -10,6 +10,7 @@ from typing import Any
 DOMAIN = "tiphys.dev/"
 DRILLS, ENVIRONMENT = f"{DOMAIN}drills", f"{DOMAIN}environment"
 PROTECTED = f"{DOMAIN}protected"
+JOIN_GUARD = f"{DOMAIN}join-guard"
 
 _YES, _NO = ("on", "true", "yes"), ("off", "false", "no")
 _SWITCH = {"on": _YES, "off": _NO}
@@ -19,6 +20,7 @@ LABELS: Mapping[str, Mapping[str, tuple[str, ...]]] = {
     f"{DOMAIN}compare-members": _SWITCH,
     f"{DOMAIN}game-day": _SWITCH,
     f"{DOMAIN}incidents": _SWITCH,
+    JOIN_GUARD: _SWITCH,
     PROTECTED: _SWITCH,
     DRILLS: {"allowed": _YES, "forbidden": _NO},
     # Unknown environments are rejected, because a misspelled "production" would silently disable approvals.

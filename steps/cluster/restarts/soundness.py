@@ -12,19 +12,18 @@ from dataclasses import replace
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import ANSWER_SECONDS, held_gtids
+from steps.cluster.client import Kube
 from steps.cluster.divergence import compare_members
 from steps.cluster.health.read_facts import beyond_primary
-from steps.cluster.topology import Member, Topology, executed_gtids
+from steps.cluster.join_guard import LAST_CERTIFIED_SQL
+from steps.cluster.login import find_login
+from steps.cluster.topology import Member, Topology, executed_gtids, read_topology
+from steps.core import advice
 from steps.core.errors import StepError
 from steps.core.log import log
 
 DIVERGENCE = "divergence"
 """The value of `accept` that allows an unsound member to become the primary, if the user names that member."""
-
-_LAST_CERTIFIED_SQL = (
-    "SELECT MAX(last_conflict_free_transaction) FROM performance_schema.replication_group_member_stats"
-    " WHERE member_id = @@server_uuid"
-)
 
 
 def unsound_members(topology: Topology, credentials: Credentials) -> dict[str, str]:
@@ -45,28 +44,44 @@ def unsound_members(topology: Topology, credentials: Credentials) -> dict[str, s
         return {member.pod: why for member, why in zip(online, pool.map(why_unsound, online), strict=True) if why}
 
 
+def warn_of_unsound_members(kube: Kube, cluster: str) -> None:
+    """Check the members after a join. A difference does not fail the run, because a rollback would not remove it."""
+    try:
+        credentials = find_login(kube, kube.cluster(cluster)).credentials
+        for pod, why in unsound_members(read_topology(kube, cluster, credentials=credentials), credentials).items():
+            log("warning-given", message=f"{pod} {why}.")
+    except StepError as error:
+        log("members-not-compared", cluster=cluster, why=[str(error)])
+
+
 def without(topology: Topology, pods: Collection[str]) -> Topology:
     """Return the topology without the members in `pods`."""
     return replace(topology, members=tuple(member for member in topology.members if member.pod not in pods))
 
 
-def promotion_refusals(candidates: Collection[str], unsound: Mapping[str, str], command: str) -> list[str]:
-    """Return a refusal if all pods in `candidates` are unsound. `command` promotes the pod that replaces {pod}."""
+def promotion_refusals(
+    candidates: Collection[str], unsound: Mapping[str, str], runbook: str, pod_parameter: str, **parameters: object
+) -> list[str]:
+    """Return a refusal if all pods in `candidates` are unsound, and offer the run that promotes one anyway."""
     if not candidates or any(pod not in unsound for pod in candidates):
         return []
     first = min(candidates)
+    promote = f"Promote {first} only if you have verified its data. Clients lose the rows that it lacks."
+    advice.offer(
+        advice.submit("check-cluster", f"{first} has diverged and needs a repair.", cluster=parameters["cluster"]),
+        advice.submit(runbook, promote, advice.Risk.DATA_LOSS, **parameters, **{pod_parameter: first}),
+    )
     return [
         f"{'; '.join(f'{pod} {unsound[pod]}' for pod in sorted(candidates))}. Clients could lose rows if such a member "
-        f"became the primary. Run check-cluster for the repair steps. If you have verified that the data of {first} is "
-        f"correct, and give up the rows that it lacks, run `tiphys submit {command.format(pod=first)} --wait`"
+        f"became the primary, so only {runbook} with accept={DIVERGENCE} promotes it"
     ]
 
 
 def switch_refusals(namespace: str, cluster: str, candidates: Collection[str], unsound: Mapping[str, str]) -> list[str]:
     """Return a refusal if a switchover could promote only unsound members."""
     # The test clients need a Router, and would report no lost writes, because they check only their own rows.
-    parameters = f"-p cluster={cluster} -p to={{pod}} -p accept={DIVERGENCE} -p measure=false"
-    return promotion_refusals(candidates, unsound, f"switch-primary -n {namespace} {parameters}")
+    parameters = {"cluster": cluster, "accept": DIVERGENCE, "measure": False}
+    return promotion_refusals(candidates, unsound, "switch-primary", "to", **parameters)
 
 
 def handover_refusals(namespace: str, topology: Topology, credentials: Credentials) -> list[str]:
@@ -91,7 +106,7 @@ def _extra_gtids(member: Member, reference: Member, credentials: Credentials) ->
     """Return the member's transactions that `reference` lacks and is not about to commit."""
     executed = executed_gtids(member.address, member.pod, credentials, ANSWER_SECONDS)
     with session(reference.address, SERVER_PORT, credentials, what=reference.pod) as connection:
-        certified = GtidSet.parse(query(connection, _LAST_CERTIFIED_SQL)[0][0] or "")
+        certified = GtidSet.parse(query(connection, LAST_CERTIFIED_SQL)[0][0] or "")
         extra = GtidSet.parse(beyond_primary(connection, executed))
     if not extra:
         return extra

@@ -20,6 +20,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
+from steps.cluster.join_guard import guarding_joins
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
 from steps.cluster.locks.record import ClusterLock
@@ -27,6 +28,7 @@ from steps.cluster.policy import approved_plan, protection
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.policy.production import is_production
 from steps.cluster.resource import Cluster
+from steps.cluster.restarts.soundness import warn_of_unsound_members
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.advice import Advice
 from steps.core.declare import TargetOptions
@@ -266,6 +268,8 @@ class Change(ABC, Generic[Options, Outputs]):
 
     def _change(self, plan: Plan) -> None:
         with self._locked(plan), ExitStack() as stack:
+            if self.declaration.joins_members:
+                stack.enter_context(guarding_joins(self.kube, self.cluster))
             if self.interrupted and (failure := self.interrupted.previous_state.get(FAILURE)):
                 raise StepError(self.after_failure(str(failure)))
             try:
@@ -279,6 +283,8 @@ class Change(ABC, Generic[Options, Outputs]):
                 raise
             self.verified = True
             self.conclude()
+            if self.declaration.joins_members:
+                warn_of_unsound_members(self.kube, self.cluster)
 
     @contextmanager
     def _locked(self, plan: Plan) -> Iterator[None]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
+from contextlib import nullcontext
 from pkgutil import resolve_name
 from typing import TypeVar
 
@@ -12,6 +13,7 @@ from steps.clients.mysql.connection import Connection
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
+from steps.cluster.join_guard import guarding_joins
 from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.locks.journal import Entry
@@ -89,12 +91,13 @@ def roll_back_entry(kube: Kube, entry: Entry) -> None:
 def _revert_changes(kube: Kube, name: str, lock: ClusterLock) -> None:
     """Roll back a run's changes to Kubernetes resources. The InnoDBCluster may already have been deleted."""
     runbook = lock_owner(lock.operation)
-    if custom.MARK in lock.previous_state:
-        custom.roll_back(kube, name, lock)
-    elif runbook is None:
-        revert_fault(kube, name, lock)  # A program may have added its own fault to the registry.
-    elif runbook.rollback:
-        resolve_name(runbook.rollback)(kube, name, lock)
+    with guarding_joins(kube, name) if runbook is None or runbook.joins_members else nullcontext():
+        if custom.MARK in lock.previous_state:
+            custom.roll_back(kube, name, lock)
+        elif runbook is None:
+            revert_fault(kube, name, lock)  # A program may have added its own fault to the registry.
+        elif runbook.rollback:
+            resolve_name(runbook.rollback)(kube, name, lock)
 
 
 def clear_ledger(kube: Kube, cluster: Cluster, runs: Collection[str], *, seconds: float = 0.0) -> list[str]:

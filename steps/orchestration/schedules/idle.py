@@ -1,4 +1,4 @@
-"""Makes the CronWorkflow `schedule-binlogs` run less often while no cluster archives binlogs.
+"""Makes the CronWorkflow `schedule-binlogs` run less often while no cluster needs it.
 
 The CronWorkflow's `when` condition checks an idle label. The label is not in any manifest, so a GitOps sync does not
 reset it. If the label is removed anyway, the CronWorkflow runs within a minute and sets it again.
@@ -7,10 +7,12 @@ reset it. If the label is removed anyway, the CronWorkflow runs within a minute 
 from __future__ import annotations
 
 from steps.cluster.client import Kube
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.policy.declaration import JOIN_GUARD
+from steps.cluster.policy.declared import read_declarations
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL, SCRATCH_LABEL
 from steps.core.errors import StepError
 from steps.core.log import log
-from steps.orchestration.schedules.start import select_clusters
+from steps.orchestration.schedules.start import opted_in
 
 SCHEDULE = "schedule-binlogs"
 IDLE_LABEL = "tiphys.dev/idle"
@@ -28,11 +30,15 @@ def set_idle(kube: Kube, *, idle: bool) -> None:
         log("schedule-interval-not-changed", schedule=SCHEDULE, why=str(error))
 
 
-def resume_if_needed(kube: Kube) -> None:
-    """Restore the normal interval of the CronWorkflow `schedule-binlogs` if any cluster has enabled binlog archiving.
+def is_needed(kube: Kube) -> bool:
+    """Return whether a cluster has an archiver or a join guard, or is a group that may get a guard at any moment."""
+    clusters = list(map(read_declarations(kube).apply, kube.clusters()))
+    groups = [each for each in clusters if each.server_count > 1 and SCRATCH_LABEL not in each.labels]
+    undecided = [each for each in groups if JOIN_GUARD not in each.labels]
+    return bool(undecided or opted_in(clusters, BINLOGS_LABEL) or opted_in(clusters, JOIN_GUARD))
 
-    While no cluster archives binlogs, that CronWorkflow runs rarely. The `reap` job runs more often, so it calls this
-    function.
-    """
-    if select_clusters(kube, BINLOGS_LABEL)[0]:
+
+def resume_if_needed(kube: Kube) -> None:
+    """Restore the schedule's normal interval. `reap` calls this, because it runs more often than the idle schedule."""
+    if is_needed(kube):
         set_idle(kube, idle=False)

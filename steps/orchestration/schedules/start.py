@@ -21,12 +21,14 @@ from steps.orchestration.manifest import TRIGGER_LABEL, run_manifest
 
 BACKUP, VERIFY, PRUNE, GAME_DAY = "backup", "verify-backup", "prune-backups", "game-day"
 ARCHIVE, COMPARE = "archive-binlogs", "compare-members"
+GUARD = "guard-joins"
 
 COMPARE_LABEL = "tiphys.dev/compare-members"
 """If this label is "on", the tables of the cluster's members are compared every week."""
 
 FIXED_PARAMETERS: Mapping[str, Mapping[str, str]] = {
     ARCHIVE: {},
+    GUARD: {},
     BACKUP: {},
     VERIFY: {"backup": "latest"},
     PRUNE: {"dry-run": "false"},

@@ -20,7 +20,7 @@ from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.registry import find_step
 from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL, arguments_of
-from steps.orchestration.schedules.start import ARCHIVE, BACKUP, create_run, new_workflow
+from steps.orchestration.schedules.start import ARCHIVE, BACKUP, GUARD, create_run, new_workflow
 
 REASON_LABEL = "tiphys.dev/binlog-backup"
 """Label shared by all attempts at the same base backup. The number of failed attempts determines the backoff.
@@ -35,6 +35,8 @@ The pod's phase cannot be used, because a pod on a failed node stays Running. Th
 very large transaction.
 """
 ENDED_RUNS_KEPT = 2
+GUARD_LIFETIME = timedelta(hours=1)
+"""Age at which a join guard is replaced. It writes no sign of life, so its node may have failed unnoticed."""
 
 
 def live_runs(kube: Kube) -> list[Object]:
@@ -85,13 +87,23 @@ class ClusterRuns:
             wanted = self._new_run(template, self.cluster)
             _check_arguments(wanted, self._kube.namespace)
         except BadParameters:
-            self._replace_archivers(template, self._new_run(template, Cluster(metadata={"name": self.name})))
+            self._keep_running(template, self._new_run(template, Cluster(metadata={"name": self.name})))
             raise
         for run in self._running(ARCHIVE):
             scheduled = (run["metadata"].get("labels") or {}).get(TRIGGER_LABEL) == "schedule"
             if scheduled and arguments_of(run) != arguments_of(wanted):
                 self._remove(run, "the cluster's annotation has changed")
-        self._replace_archivers(template, wanted)
+        self._keep_running(template, wanted)
+
+    def ensure_guard(self, template: Object) -> None:
+        """Ensure that an up-to-date join guard is running. An old one runs until the next reconciliation."""
+        guards = self._running(GUARD)
+        old = [run for run in guards if self._now - _created(run) > GUARD_LIFETIME]
+        if len(old) < len(guards):
+            for run in old:
+                self._remove(run, "a newer guard has replaced it")
+        self._live = [run for run in self._live if run not in old]
+        self._keep_running(template, self._new_run(template, self.cluster))
 
     def remove_silent_archivers(self, status: BinlogStatus) -> None:
         """Delete binlog archivers that have stopped writing. The next reconciliation starts a replacement."""
@@ -124,20 +136,21 @@ class ClusterRuns:
         run["metadata"]["labels"][REASON_LABEL] = reason
         self._start(run)
 
-    def _replace_archivers(self, template: Object, wanted: Object) -> None:
-        for run in self._running(ARCHIVE):
+    def _keep_running(self, template: Object, wanted: Object) -> None:
+        name = name_of(template)
+        for run in self._running(name):
             stored = (run.get("status") or {}).get("storedWorkflowTemplateSpec")
             if stored and _images(stored) != _images(template["spec"]):
                 self._remove(run, "another version of Tiphys is installed")
             elif instance_labels(run) != instance_labels(template):
                 self._remove(run, "it belongs to another Argo instance")
-        if self._running(ARCHIVE):
+        if self._running(name):
             return
         # Make the WorkflowTemplate the run's owner, so that uninstalling Tiphys by any method also deletes the run.
-        owner = {"apiVersion": wanted["apiVersion"], "kind": "WorkflowTemplate", "name": ARCHIVE}
+        owner = {"apiVersion": wanted["apiVersion"], "kind": "WorkflowTemplate", "name": name}
         wanted["metadata"]["ownerReferences"] = [{**owner, "uid": template["metadata"]["uid"]}]
         self._start(wanted)
-        selector = f"{CLUSTER_LABEL}={self.name},{TEMPLATE_LABEL}={ARCHIVE},{TRIGGER_LABEL}=schedule"
+        selector = f"{CLUSTER_LABEL}={self.name},{TEMPLATE_LABEL}={name},{TRIGGER_LABEL}=schedule"
         ended = [run for run in self._kube.all("workflows", selector) if not _is_live(run)]
         for run in sorted(ended, key=_created)[:-ENDED_RUNS_KEPT]:
             self._remove(run, "newer runs have finished since")

@@ -1,4 +1,4 @@
-"""The `schedule-binlogs` step, which reconciles the clusters that have opted in to a binlog archive."""
+"""The `schedule-binlogs` step, which reconciles the clusters that have opted in to an archiver or a join guard."""
 
 from __future__ import annotations
 
@@ -12,13 +12,14 @@ from steps.backups.status.binlogs import BinlogStatus, read_binlog_status
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.client import Kube
+from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
-from steps.orchestration.schedules.idle import set_idle
-from steps.orchestration.schedules.start import ARCHIVE, ScheduleProblem, select_clusters
+from steps.orchestration.schedules.idle import is_needed, set_idle
+from steps.orchestration.schedules.start import ARCHIVE, GUARD, ScheduleProblem, select_clusters
 from steps.runbooks.schedule_binlogs.runs import ClusterRuns, live_runs
 
 
@@ -46,7 +47,7 @@ def schedule_binlogs(namespace: str) -> ScheduleBinlogsOutputs:
 
     The archiver's parameters, such as max-lag-seconds=30, come from the cluster's annotation
     tiphys.dev/archive-binlogs. The step also starts a backup if the archive has no base backup, or if a gap or fork
-    in the binlogs is newer than every backup.
+    in the binlogs is newer than every backup. Clusters labelled tiphys.dev/join-guard: "on" get a join guard.
     """
     return reconcile(client.connect(namespace), datetime.now(UTC))
 
@@ -58,12 +59,19 @@ def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:
         ScheduleProblem: Reconciliation failed for a cluster. The other clusters were still processed.
     """
     resources, problems = select_clusters(kube, BINLOGS_LABEL)
-    set_idle(kube, idle=not resources)
+    guarded, guards = select_clusters(kube, JOIN_GUARD)[0], list[str]()
+    set_idle(kube, idle=not (resources or guarded or is_needed(kube)))
+    live = live_runs(kube) if resources or guarded else []
+    for resource in guarded:
+        runs = ClusterRuns(kube, resource, live, now)
+        with _collecting(problems, runs.name):
+            runs.ensure_guard(kube.get("workflowtemplates", GUARD))
+        guards += runs.started
     if not resources:
         if problems:
-            raise ScheduleProblem(" ".join(problems), outputs=_outputs([], [], now))
-        return _outputs([], [], now)
-    template, live = kube.get("workflowtemplates", ARCHIVE), live_runs(kube)
+            raise ScheduleProblem(" ".join(problems), outputs=_outputs([], [], now, guards))
+        return _outputs([], [], now, guards)
+    template = kube.get("workflowtemplates", ARCHIVE)
     clusters, statuses = list[ClusterRuns](), list[BinlogStatus]()
     for resource in resources:
         runs = ClusterRuns(kube, resource, live, now)
@@ -82,7 +90,7 @@ def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:
                     statuses.append(status)
                     runs.remove_silent_archivers(status)
                     runs.ensure_backup(status)
-    outputs = _outputs(clusters, statuses, now)
+    outputs = _outputs(clusters, statuses, now, guards)
     if problems:
         raise ScheduleProblem(" ".join(problems), outputs=outputs)
     return outputs
@@ -97,10 +105,10 @@ def _collecting(problems: list[str], subject: str) -> Iterator[None]:
 
 
 def _outputs(
-    clusters: Sequence[ClusterRuns], statuses: Sequence[BinlogStatus], now: datetime
+    clusters: Sequence[ClusterRuns], statuses: Sequence[BinlogStatus], now: datetime, guards: Sequence[str]
 ) -> ScheduleBinlogsOutputs:
     return ScheduleBinlogsOutputs(
-        runs=" ".join(name for runs in clusters for name in runs.started),
+        runs=" ".join([*guards, *(name for runs in clusters for name in runs.started)]),
         lag_seconds=max((round(status.lag.total_seconds(), 3) for status in statuses), default=None if clusters else 0),
         stale=len(clusters) - sum(not status.stale for status in statuses),
         gaps=sum(len(status.open_gaps) for status in statuses),

@@ -34,6 +34,9 @@ REBUILDS = "tiphys-rebuilds"
 SET_RESOURCES = "tiphys-resources"
 ACCOUNTS_BY_MODULE = {
     "cluster/repair/actions.py": ["tiphys-repairs", REAP],
+    "cluster/join_guard.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, VERIFICATIONS, "tiphys-binlogs"],
+    "cluster/login.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, VERIFICATIONS, "tiphys-binlogs"],
+    "cluster/restarts/soundness.py": [RUNBOOKS, CONFIG, UPGRADES, REBUILDS, SET_RESOURCES],
     "cluster/repair/survey.py": ["tiphys-repairs", REAP],
     "cluster/operator/resources.py": [SET_RESOURCES, REAP],
     "cluster/restarts/revisions.py": [SET_RESOURCES, REAP],
@@ -182,6 +185,7 @@ NAMES = {
         "template": "backup",
         "name": "failover-drill",
         "ARCHIVE": "archive-binlogs",
+        "GUARD": "guard-joins",
         "BACKUP": "backup",
         "request.runbook": "incident-report",
     },

@@ -37,7 +37,7 @@ LAST_SCHEDULE = "cronworkflows.argoproj.io/last-used-schedule"
 The engine uses it to detect a schedule change, so that it does not start catch-up runs for the new schedule.
 """
 CLUSTER_SELECTOR = "tiphys.dev/cluster-selector"
-"""Annotation with a label selector for the InnoDBClusters that a CronWorkflow works on.
+"""Annotation with a label selector for the InnoDBClusters that a CronWorkflow works on. `|` separates alternatives.
 
 Unlike Argo, the engine skips a scheduled run if there is no cluster to work on: no InnoDBCluster matches the selector,
 and the `tiphys-clusters` ConfigMap does not exist. This keeps an idle platform from starting a process every minute.
@@ -298,7 +298,7 @@ class CronController:
         meta = cron["metadata"]
         selector = (meta.get("annotations") or {}).get(CLUSTER_SELECTOR)
         return not selector or bool(
-            await self.kube.list("innodbclusters", meta["namespace"], labels=selector)
+            any([await self.kube.list("innodbclusters", meta["namespace"], labels=one) for one in selector.split("|")])
             or await self.kube.list("configmaps", meta["namespace"], fields="metadata.name=tiphys-clusters")
         )
 

@@ -22,6 +22,7 @@ rules:
       - game-day
       - archive-binlogs
       - compare-members
+      - guard-joins
     resources:
       - workflowtemplates
     verbs:

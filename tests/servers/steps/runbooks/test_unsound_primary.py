@@ -1,7 +1,5 @@
 """Tests that no runbook chooses a shifted or diverged member as the primary, against a real group."""
 
-import re
-import shlex
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -14,7 +12,9 @@ from steps.cluster.health import read_facts
 from steps.cluster.locks.hold import hold_lock
 from steps.cluster.restarts import restart
 from steps.cluster.restarts.restart_plan import SPARED, RestartOptions
+from steps.cluster.restarts.soundness import warn_of_unsound_members
 from steps.cluster.topology import read_topology
+from steps.core import advice
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import Switchover
@@ -101,15 +101,12 @@ def run_step(step, *arguments):
     return step.function(**step.make_context(step.name, ["--workflow=run-1", *arguments]).params)
 
 
-def run_advice(error):
-    """Run the command in an error message, with the step's own parser and defaults."""
-    (command,) = re.findall(r"`tiphys submit (.*?) --wait`", str(error))
-    template, *words = shlex.split(command)
-    arguments = []
-    for flag, value in zip(words[::2], words[1::2], strict=True):
-        arguments.append({"-n": f"--namespace={value}", "-p": f"--{value}"}[flag])
-    step = {"switch-primary": switch_primary, "set-topology": set_topology}[template]
-    return run_step(step, *arguments)
+def run_advice():
+    """Run the promotion that the last refusal offered, with the step's own parser and defaults."""
+    *_, check, promote = advice.take_offered()
+    assert (check.runbook, promote.risk) == ("check-cluster", "data-loss")
+    step = {"switch-primary": switch_primary, "set-topology": set_topology}[promote.runbook]
+    return run_step(step, "--namespace=tiphys", *(f"--{name}={value}" for name, value in promote.parameters.items()))
 
 
 def set_mode(mode, primary=None, *, dry_run=False):
@@ -178,17 +175,19 @@ def test_shifted_member_is_not_chosen_in_any_stage_of_the_shift(kube, group):
     assert switch().new_primary == primary(kube) == "demo-2"
 
 
-def test_named_member_needs_the_acceptance(kube, group):
+def test_named_member_needs_the_acceptance(kube, group, capsys):
     diverge(group, 1)
+    warn_of_unsound_members(kube, "demo")
+    assert "demo-1 has diverged" in capsys.readouterr().err
     for dry_run in (True, False):
-        with pytest.raises(Refused, match="nothing was changed: demo-1 .* different transactions") as refused:
+        with pytest.raises(Refused, match="nothing was changed: demo-1 .* different transactions"):
             switch("demo-1", dry_run=dry_run)
     with pytest.raises(BadParameters, match="Set to"):
         switch(accept="divergence")
     with pytest.raises(BadParameters, match="cannot be accepted"):
         switch("demo-1", accept="everything")
     assert primary(kube) == "demo-0"
-    assert "warning: demo-1: it has diverged" in run_advice(refused.value).summary
+    assert "warning: demo-1: it has diverged" in run_advice().summary
     assert primary(kube) == "demo-1"
 
 
@@ -230,9 +229,9 @@ def test_set_topology_skips_an_unsound_member_unless_it_is_named_and_accepted(ku
     assert to_single(kube, "demo", ROOT, None, "", 120).primary.pod != "demo-1"
     sql(group[0], TO_MULTI)
     for dry_run in (True, False):
-        with pytest.raises(Refused, match="nothing was changed: demo-1 has diverged") as refused:
+        with pytest.raises(Refused, match="nothing was changed: demo-1 has diverged"):
             set_mode("single-primary", "demo-1", dry_run=dry_run)
-    assert run_advice(refused.value).primaries == "demo-1"
+    assert run_advice().primaries == "demo-1"
 
 
 def test_busy_or_lagging_members_are_not_refused(kube, group):
@@ -268,7 +267,7 @@ def test_runs_are_refused_if_only_unsound_members_could_take_over(kube, group):
     for dry_run in (True, False):
         with pytest.raises(Refused, match="nothing was changed: demo-1 .*demo-2 .*accept=divergence"):
             switch(dry_run=dry_run)
-        with pytest.raises(Refused, match="nothing was changed: demo-1 .*demo-2 ") as refused:
+        with pytest.raises(Refused, match="nothing was changed: demo-1 .*demo-2 "):
             rolling_restart.function("tiphys", "demo", "run-1", "pod", None, 0, False, **NO_APP, dry_run=dry_run)
         with pytest.raises(Refused, match="nothing was changed: demo-1 .*every member a primary"):
             set_mode("multi-primary", dry_run=dry_run)
@@ -278,7 +277,7 @@ def test_runs_are_refused_if_only_unsound_members_could_take_over(kube, group):
     with pytest.raises(Refused, match="Stopped before the restart of the primary demo-0: .*accept=divergence"):
         restart_choice(kube)
     assert primary(kube) == "demo-0"
-    assert run_advice(refused.value).new_primary == primary(kube) == "demo-1"
+    assert run_advice().new_primary == primary(kube) == "demo-1"
 
 
 def test_dry_runs_that_would_restart_the_primary_are_refused_if_only_unsound_members_remain(group, operator_objects):
@@ -306,6 +305,6 @@ def test_scale_cluster_refuses_if_all_remaining_members_differ_from_the_primary(
     diverge(group, 2)
     [(server_uuid,)] = sql(group[2], "SELECT @@server_uuid")
     sql(group[0], f"SELECT group_replication_set_as_primary('{server_uuid}')")
-    with pytest.raises(Refused, match="demo-0 has diverged.*demo-1 has diverged") as refused:
+    with pytest.raises(Refused, match="demo-0 has diverged.*demo-1 has diverged"):
         scale_to_two()
-    assert run_advice(refused.value).new_primary == "demo-0"
+    assert run_advice().new_primary == "demo-0"

@@ -128,7 +128,9 @@ def test_autoscalers_may_evict_only_archivers_and_frequent_schedules():
         for name, item in containers()
     ]
     others = {name: annotations for name, annotations in found if annotations != protected}
-    assert others == {name: {safe: "true"} for name in ("archive-binlogs", "reap-once", "schedule-binlogs-once")}
+    assert others == {
+        name: {safe: "true"} for name in ("archive-binlogs", "guard-joins", "reap-once", "schedule-binlogs-once")
+    }
 
 
 def test_only_templates_with_artifacts_get_the_own_repository_and_the_base_has_none():

@@ -11,6 +11,7 @@ import zstandard
 from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.replay import feed
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.join_guard import STATEMENT
 from steps.core.errors import Refused, StepError
 from tests.help.backups.binlogs import Archived, purge, sql
 from tests.help.backups.recovery import recover_into
@@ -91,12 +92,12 @@ def test_tagged_compressed_and_large_transactions_are_recovered(shop, copy, monk
     monkeypatch.setattr(feed, "KEEPALIVE_SECONDS", 0)
     shop.commit("SET gtid_next = 'AUTOMATIC:early'", order(2))
     shop.back_up()
-    shop.commit("SET gtid_next = 'AUTOMATIC:mysqlsh'", order(3), "FLUSH BINARY LOGS", order(4))
+    shop.commit(STATEMENT, "SET gtid_next = 'AUTOMATIC:mysqlsh'", order(3), "FLUSH BINARY LOGS", order(4))
     shop.catch_up()
     shop.commit("SET binlog_transaction_compression = ON", "INSERT INTO shop.orders VALUES (5, REPEAT('x', 19000000))")
     shop.commit("INSERT INTO shop.orders VALUES (6, REPEAT(RANDOM_BYTES(1000), 18000))", order(7))
     shop.commit("SET GLOBAL binlog_checksum = NONE", order(8), "SET GLOBAL binlog_checksum = CRC32", order(9))
-    assert recover_into(copy, shop).transactions == 7
+    assert recover_into(copy, shop).transactions == 8
     assert orders(copy) == list(range(1, 10))
     assert sql(copy, "CHECKSUM TABLE shop.orders") == sql(shop.primary, "CHECKSUM TABLE shop.orders")
     assert shop.plan().largest > 19_000_000

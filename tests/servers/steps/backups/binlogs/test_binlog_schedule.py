@@ -3,6 +3,7 @@
 The step runs with the RBAC permissions of its service account.
 """
 
+import time
 import uuid
 from copy import copy
 from dataclasses import replace
@@ -17,14 +18,16 @@ from steps.backups.status.binlogs import binlog_status
 from steps.clients.kube.workflows import INSTANCE_LABEL
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Temporary
+from steps.orchestration.schedules.idle import is_needed
 from steps.orchestration.schedules.start import ScheduleProblem
 from steps.runbooks.archive_binlogs.history import history_of
 from steps.runbooks.schedule_binlogs.step import reconcile
 from tests.help.backups.binlogs import Archived, purge
 from tests.help.workflows.roles import may
-from workflows import archive_binlogs, backup
+from workflows import archive_binlogs, backup, guard_joins
 
 
 class Schedule:
@@ -68,7 +71,7 @@ def schedule(kube, bucket, monkeypatch):
     for resource in ("innodbclusters", "workflows", "workflowtemplates"):
         for item in kube.all(resource):
             kube.delete(resource, item["metadata"]["name"])
-    for module in (archive_binlogs, backup):
+    for module in (archive_binlogs, backup, guard_joins):
         kube.create("workflowtemplates", module.build().to_dict())
     kube.create("innodbclusters", new_cluster("other", ClusterRequest(1, 0, backups="on")))
     return Schedule(kube, bucket)
@@ -80,6 +83,27 @@ def test_one_archiver_runs_and_old_failed_runs_are_deleted(schedule):
         assert schedule.tick() == []
         schedule.fail(run)
     assert len(schedule.runs()) == 3
+
+
+def test_one_join_guard_runs_and_overlaps_with_its_replacement(schedule):
+    schedule.kube.label("innodbclusters", schedule.name, {"tiphys.dev/binlogs": None, JOIN_GUARD: "on"})
+    (old,) = schedule.tick()
+    assert old.startswith("guard-joins-") and schedule.tick() == []
+    time.sleep(1.1)  # Creation times have whole seconds.
+    created = schedule.kube.get("workflows", old)["metadata"]["creationTimestamp"]
+    schedule.now = datetime.fromisoformat(created) + timedelta(seconds=0.5)
+    (new,) = schedule.tick(60)
+    assert set(schedule.runs()) == {old, new}
+    assert schedule.tick(0) == [] and schedule.runs() == [new]
+
+
+def test_schedule_is_idle_only_if_no_group_may_get_a_join_guard(schedule):
+    schedule.kube.label("innodbclusters", schedule.name, {"tiphys.dev/binlogs": None})
+    assert not is_needed(schedule.kube)
+    schedule.kube.patch_cluster(schedule.name, {"spec": {"instances": 3}})
+    for value, needed in ((None, True), ("on", True), ("off", False)):
+        schedule.kube.label("innodbclusters", schedule.name, {JOIN_GUARD: value})
+        assert is_needed(schedule.kube) == needed
 
 
 def test_another_version_replaces_the_archiver(schedule):

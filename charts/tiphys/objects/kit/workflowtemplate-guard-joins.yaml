@@ -1,0 +1,218 @@
+# Rendered by `tiphys render` from the source of manifests/base; do not change this file.
+apiVersion: argoproj.io/v1alpha1
+kind: WorkflowTemplate
+metadata:
+  name: guard-joins
+  annotations:
+    tiphys.dev/about: |
+      Works around a MySQL bug that makes a joining member apply a transaction twice. It runs for as long as the cluster has
+      the label `tiphys.dev/join-guard: "on"`. A schedule starts it for each such cluster.
+    workflows.argoproj.io/description: Protects the members that the operator rejoins.
+    workflows.argoproj.io/title: Guard joins
+  labels:
+    app.kubernetes.io/part-of: tiphys
+    tiphys.dev/internal: "true"
+  namespace: '@NAMESPACE@'
+spec:
+  activeDeadlineSeconds: 315360000
+  arguments:
+    parameters:
+      - name: cluster
+        description: Name of the InnoDBCluster.
+  artifactGC:
+    strategy: Never
+  entrypoint: guard-joins
+  hooks:
+    notify:
+      expression: workflow.status == 'Failed' || workflow.status == 'Error'
+      template: tiphys-notify-hook
+  metrics:
+    prometheus:
+      - name: tiphys_runs_total
+        counter:
+          value: "1"
+        help: Runs that came to an end.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: guard-joins
+          - key: phase
+            value: '{{status}}'
+      - name: tiphys_run_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the last run with this phase, as a Unix timestamp.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: guard-joins
+          - key: phase
+            value: '{{status}}'
+  podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+  securityContext:
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  serviceAccountName: tiphys-binlogs
+  templates:
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: guard-joins
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--namespace={{workflow.namespace}}"
+        command:
+          - step
+          - guard-joins
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.4.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+      outputs:
+        parameters:
+          - name: summary
+            description: Reason why the guard stopped.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
+    - name: tiphys-notify-hook
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: tiphys-notify
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - notify
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.4.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_WORKFLOW_STATUS
+            value: '{{workflow.status}}'
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      outputs:
+        parameters:
+          - name: next
+            globalName: next
+            valueFrom:
+              default: '[]'
+              path: /tmp/outputs/next
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      serviceAccountName: tiphys-notify
+      timeout: "120s"
+  volumes:
+    - name: tiphys-scratch
+      emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: 'Guard joins: {{workflow.parameters.cluster}}'

@@ -1,0 +1,119 @@
+"""Keeps a joining member from applying a transaction twice. See docs/join-guard.md.
+
+Distributed recovery counts a tagged GTID only once it is committed, so it runs too far if its last transaction is
+tagged. MySQL Shell commits such transactions before every join. The guard follows them with an untagged one.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.tokens import Name
+from steps.cluster.client import Kube
+from steps.cluster.login import find_login
+from steps.cluster.topology import read_topology
+from steps.cluster.work_tables import SCHEMA
+from steps.core.log import log
+
+VIEW = Name(SCHEMA, "join_guard")
+STATEMENT = f"DROP VIEW IF EXISTS {VIEW}"
+"""The guard's transaction. The view never exists, but MySQL logs the statement.
+
+It is DDL, so an applier commits all earlier transactions before it starts this one. `super_read_only` rejects it, so a
+server that has just left the group cannot log it.
+"""
+
+LAST_CERTIFIED_SQL = (
+    "SELECT MAX(last_conflict_free_transaction) FROM performance_schema.replication_group_member_stats"
+    " WHERE member_id = @@server_uuid"
+)
+_PRIMARY_SQL = (
+    "SELECT @@global.gtid_executed, @@global.group_replication_group_name, @@global.super_read_only"
+    " FROM performance_schema.replication_group_members"
+    " HAVING SUM(member_id = @@server_uuid AND member_state = 'ONLINE' AND member_role = 'PRIMARY')"
+    " AND 2 * SUM(member_state <> 'UNREACHABLE') > COUNT(*)"
+)
+"""Returns a row only on a primary that has a quorum."""
+_BACKUP_SQL = (
+    "SELECT 1 FROM performance_schema.metadata_locks"
+    " WHERE object_type = 'BACKUP LOCK' AND lock_type = 'SHARED' AND lock_status = 'GRANTED'"
+)
+"""Finds a backup that DDL would interrupt. Its lock also blocks the account changes that precede a join."""
+
+POLL_SECONDS = 0.1
+SEARCH_SECONDS = 0.25
+TIMEOUT_SECONDS = 2.0
+
+
+@contextmanager
+def guarding_joins(kube: Kube, cluster: str) -> Iterator[None]:
+    """Run the guard in a thread during the block. The cluster may be down or missing, and errors are only logged."""
+    guard = _Guard(kube, cluster)
+    thread = threading.Thread(target=guard.run, name="join-guard", daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        guard.stopped.set()
+        thread.join(SEARCH_SECONDS)
+
+
+class _Guard:
+    def __init__(self, kube: Kube, cluster: str) -> None:
+        self._kube, self._cluster = kube, cluster
+        self._credentials: Credentials | None = None
+        self.stopped = threading.Event()
+
+    def run(self) -> None:
+        reported = ""
+        while not self.stopped.is_set():
+            try:
+                self._follow_primary()
+            except Exception as error:  # The run matters more than its guard.
+                if str(error) != reported and not self.stopped.is_set():
+                    log("join-guard-interrupted", cluster=self._cluster, why=str(error))
+                reported = str(error)
+            self.stopped.wait(SEARCH_SECONDS if self._credentials else TIMEOUT_SECONDS)
+
+    def _follow_primary(self) -> None:
+        """Watch the current primary, if there is one, until it loses that role."""
+        credentials = self._credentials or find_login(self._kube, self._kube.cluster(self._cluster)).credentials
+        self._credentials = None  # Read them again unless a server accepts them. The password or CA may have changed.
+        topology = read_topology(self._kube, self._cluster, credentials=credentials, timeout=TIMEOUT_SECONDS)
+        if topology.views and not any("Access denied" in why for why in topology.unreachable.values()):
+            self._credentials = credentials
+        # In multi-primary mode, any primary will do.
+        in_group = {pod for pod, view in topology.views.items() if view.has_quorum}
+        primary = next((each for each in topology.members if each.role == "PRIMARY" and each.pod in in_group), None)
+        if primary is None:
+            return
+        with session(primary.address, SERVER_PORT, credentials, read_timeout=TIMEOUT_SECONDS) as connection:
+            query(connection, "SET SESSION lock_wait_timeout = 1, transaction_read_only = OFF")
+            log("join-guard-started", cluster=self._cluster, primary=primary.pod)
+            self._watch(connection, has_majority=2 * len(topology.members) > topology.expected)
+
+    def _watch(self, connection: Connection, *, has_majority: bool) -> None:
+        covered = None  # The tagged transactions that an untagged one has followed.
+        while (rows := query(connection, _PRIMARY_SQL)) and not self.stopped.is_set():
+            executed, group, read_only = rows[0]
+            tagged = _tagged(executed, group)
+            if covered is None:
+                # The last transaction is unknown if the primary has certified none since it joined. Assume that it is
+                # tagged, except in a minority, which may have been bootstrapped by mistake and would then diverge.
+                last = query(connection, LAST_CERTIFIED_SQL)[0][0]
+                ends_tagged = bool(_tagged(last, group)) if last else has_majority
+                covered = GtidSet() if ends_tagged else tagged
+            if tagged - covered and not read_only and not query(connection, _BACKUP_SQL):
+                query(connection, STATEMENT)
+                covered = tagged
+            self.stopped.wait(POLL_SECONDS)
+
+
+def _tagged(gtids: str, group: str) -> GtidSet:
+    """Return the group's own tagged GTIDs. Others arrive by replication, and a write on a replica would be errant."""
+    prefix = f"{group.lower()}:"
+    return GtidSet({source: each for source, each in GtidSet.parse(gtids).parts.items() if source.startswith(prefix)})

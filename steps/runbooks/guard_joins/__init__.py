@@ -1,0 +1,1 @@
+"""The `guard-joins` runbook, which keeps the join guard running for one cluster."""

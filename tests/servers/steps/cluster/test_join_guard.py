@@ -1,0 +1,151 @@
+"""Tests of the join guard, and of the manual's reproduction of MySQL's bug, against a real group."""
+
+import re
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from steps.clients.mysql.connection import query, session
+from steps.cluster import join_guard
+from steps.cluster.join_guard import LAST_CERTIFIED_SQL, STATEMENT, guarding_joins
+from steps.cluster.locks.record import ClusterLock
+from steps.core.declare import TargetOptions
+from steps.core.errors import StepError
+from steps.core.runbook import Declaration, Disruption, declarations
+from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.rollback.step import roll_back
+from tests.help.backups.binlogs import sql
+from tests.help.cluster.group_cluster import make_cluster
+from tests.help.mysql.divergence import catch_up, executed, on_secondary, purge, stopped
+from tests.help.mysql.group import GROUP, ROOT
+from tests.help.waiting import eventually
+
+pytestmark = pytest.mark.timeout(900)
+MANUAL = Path(__file__).parents[4] / "docs/join-guard.md"
+WRITE = "DROP SCHEMA IF EXISTS bug"
+PROMOTE = "SELECT group_replication_set_as_primary(@@server_uuid)"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def objects(kube, group):
+    make_cluster(kube)
+
+
+def tag(server):
+    sql(server, "SET gtid_next = 'AUTOMATIC:mysqlsh'", WRITE)
+
+
+def wait_for_guard(server):
+    eventually(lambda: "mysqlsh" not in (last := sql(server, LAST_CERTIFIED_SQL)[0][0]) and has(server, last))
+
+
+def has(server, gtid):
+    return sql(server, f"SELECT GTID_SUBSET('{gtid}', @@global.gtid_executed)") == [(1,)]
+
+
+@contextmanager
+def untagged_writes(server, expected):
+    before = executed(server)
+    yield
+    time.sleep(5 * join_guard.POLL_SECONDS)
+    assert sum(gtid.source != f"{GROUP}:mysqlsh" for gtid in executed(server) - before) == expected
+
+
+def test_guard_writes_once_after_a_tagged_transaction_and_follows_the_primary(kube, group):
+    sql(group[0], WRITE)
+    schemas = sql(group[0], "SHOW SCHEMAS")
+    with guarding_joins(kube, "demo"):
+        with untagged_writes(group[0], 1):
+            sql(group[0], WRITE)
+        for server in (group[1], group[0]):
+            sql(server, PROMOTE)
+            with untagged_writes(server, 1):
+                tag(server)
+                wait_for_guard(server)
+    with untagged_writes(group[0], 0):
+        tag(group[0])
+    assert sql(group[0], "SHOW SCHEMAS") == schemas
+
+
+def test_earlier_tagged_transaction_is_followed_once_a_backup_has_ended(kube, group):
+    tag(group[0])
+    with session(group[0].address, 3306, ROOT) as backup:
+        query(backup, "LOCK INSTANCE FOR BACKUP")
+        with pytest.raises(Exception, match="Lock wait timeout"):
+            sql(group[0], "SET lock_wait_timeout = 1", "CREATE USER joiner")
+        with guarding_joins(kube, "demo"):
+            for _ in range(10):
+                time.sleep(join_guard.POLL_SECONDS)
+                assert STATEMENT not in str(query(backup, "SHOW PROCESSLIST"))
+            query(backup, "UNLOCK INSTANCE")
+            wait_for_guard(group[0])
+
+
+def test_read_only_server_does_not_log_the_statement(group):
+    with pytest.raises(StepError, match="super-read-only"), session(group[1].address, 3306, ROOT) as connection:
+        query(connection, STATEMENT)
+
+
+def test_missing_cluster_is_only_logged(kube, capsys):
+    with guarding_joins(kube, "missing"):
+        eventually(lambda: "join-guard-interrupted" in capsys.readouterr().err)
+
+
+def test_changes_and_rollbacks_that_join_members_are_guarded(kube, group, monkeypatch):
+    def join(*_):
+        tag(group[0])
+        wait_for_guard(group[0])
+
+    class Restart(Change):
+        declaration = Declaration(name="restart", disruptions={"restart": Disruption.RESTART})
+        apply = verify = join
+
+        def plan(self):
+            return Plan()
+
+        def outputs(self, summary):
+            return summary
+
+    Restart(TargetOptions(namespace=kube.namespace, cluster="demo")).run()
+    monkeypatch.setattr(declarations()["set-config"].rollback.replace(":", "."), join)
+    roll_back(kube, kube.cluster("demo"), ClusterLock("run-1", "set-config", "", {}))
+    unguarded = {name for name, each in declarations().items() if each.disruptions and not each.joins_members}
+    assert unguarded == {"switch-primary", "set-topology"}
+
+
+def reproduce(group):
+    """Follow the manual, and return the transactions that only the joiner has."""
+    stop, prepare, write, start = (
+        [statement.strip() for statement in re.split(r";(?! END)|//", re.sub("DELIMITER .*", "", block))[:-1]]
+        for block in re.findall(r"```sql\n--.*?\n(.*?)```", MANUAL.read_text(), re.DOTALL)
+    )
+    sql(group[1], *stop)
+    sql(group[0], *prepare)
+    with ThreadPoolExecutor(1) as pool:
+        writes = pool.submit(sql, group[0], *write)
+        sql(group[1], *start)
+        writes.result()
+    states = "SELECT member_state FROM performance_schema.replication_group_members"
+    eventually(lambda: sql(group[1], states) == [("ONLINE",)] * 3, seconds=120)
+    sql(group[0], WRITE)
+    eventually(lambda: not sql(group[1], "SHOW SCHEMAS LIKE 'bug'"))
+    time.sleep(0.5)
+    return executed(group[1]) - executed(group[0])
+
+
+@pytest.mark.soak
+def test_joining_member_is_shifted_only_without_the_guard(kube, group):
+    try:
+        with guarding_joins(kube, "demo"):
+            assert not any(reproduce(group) for _ in range(3))
+        assert any(reproduce(group) for _ in range(8)), "this MySQL version may have fixed the bug"
+    finally:
+        with stopped(group, 1):
+            sql(group[1], "RESET REPLICA ALL FOR CHANNEL 'group_replication_applier'")
+            on_secondary(group[1], "RESET BINARY LOGS AND GTIDS", f"SET GLOBAL gtid_purged = '{executed(group[0])}'")
+        catch_up(group)
+        for server in group:
+            purge(server)
