@@ -112,9 +112,9 @@ def online_members(api: Cluster, resource: InnoDBCluster) -> list[Member]:
 
 
 def choose(members: list[Member], shortfall: Callable[[Member], float]) -> Member:
-    """Return the member whose binlogs lack the least. Prefer a secondary, unless it is behind the primary."""
+    """Return the member whose binlogs lack the least. Prefer the primary, as a secondary's GTIDs may be shifted."""
     primary = next((member for member in members if member.primary), None)
-    ranked = sorted(members, key=lambda member: (shortfall(member), member.primary, member.pod))
+    ranked = sorted(members, key=lambda member: (shortfall(member), not member.primary, member.pod))
     return next(member for member in ranked if primary is None or member is primary or member.catches_up(primary))
 
 

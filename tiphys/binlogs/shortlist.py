@@ -20,6 +20,7 @@ from itertools import chain, zip_longest
 from typing import NamedTuple, TypeVar
 
 from steps.clients.mysql.tokens import Name
+from steps.cluster.join_guard import VIEW
 from tiphys.binlogs.filters import ChangeFilter
 from tiphys.binlogs.summary import Change, Summary
 
@@ -137,7 +138,7 @@ class Shortlist:
     def _candidates(self, change: Change, largest: list[_Entry]) -> Iterable[_Entry]:
         schema, table = change.name
         is_heartbeat = schema == "mysql_innodb_cluster_metadata" and "router" in table and change.kind == "update"
-        if is_heartbeat and self._hides_heartbeats:
+        if (is_heartbeat or change.name == VIEW) and self._hides_heartbeats:
             return []
         shapes, total = self._shapes[change], self._counts[change]
         rare = [shape for shape in sorted(shapes, key=shapes.__getitem__) if shapes[shape] * _UNUSUAL_ONE_IN <= total]

@@ -115,6 +115,8 @@ class Sources:
         self._search_member(member, Window(begin, end, window.focus), found, rows)
         if member.begin > begin and not (archive and archive.begin <= begin and member.begin <= archive.end):
             warnings.append(f"The cluster's own binlogs begin at {window.format(member.begin)}; older ones are purged.")
+        if not member.primary:
+            warnings.append(f"The GTIDs are those of {member.pod}, and could not be confirmed on the primary.")
         if not archive:
             warnings.append(f"Only the binlogs of {member.pod} were searched: {self._archive_problem}")
         return warnings
@@ -169,7 +171,7 @@ class Sources:
         members = [member for member in self._members if place.gtid in member.executed - member.purged]
         if not members:
             return logged
-        return self._finder(min(members, key=lambda member: member.primary))(name, logged, place)
+        return self._finder(min(members, key=lambda member: not member.primary))(name, logged, place)
 
     def _finder(self, member: Member) -> LayoutFinder:
         if member.pod not in self._finders:

@@ -8,17 +8,21 @@ from datetime import datetime
 
 from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.archive.prefetch import open_pieces
+from steps.backups.binlogs.commits import read_commits
 from steps.backups.binlogs.lineage import why_not_following
 from steps.backups.binlogs.members import MemberLog, read_logs
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.binlog.events import BinlogReader, Transaction
 from steps.clients.mysql.binlog.files import LIVE_HISTORY, start_of_file
+from steps.clients.mysql.binlog.recent_commits import latest
 from steps.clients.mysql.binlog.stream import follow
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.core.errors import Refused, Temporary
 
 Transactions = Generator[tuple[Transaction, BinlogReader], None, None]
+CONFIRMED_GTIDS = 1000
+"""Number of archived transactions at the end of a GTID range that are compared with the primary's."""
 
 
 def find_extent(
@@ -112,6 +116,7 @@ class Log:
         self._extent, self._address, self._credentials, self._keyring = extent, address, credentials, keyring
         self._pieces, self.known = _start_in(extent, wanted) if extent else (range(0), GtidSet())
         self.format_description, self.checksum_bytes = b"", 0
+        self._wanted = wanted
         if not self._pieces:
             with session(address, SERVER_PORT, credentials, what="the primary") as connection:
                 self.known |= start_of_file(connection, lambda preceding: bool(preceding & wanted))
@@ -123,9 +128,18 @@ class Log:
         """Yield the transactions after the cursor, until all of `executed` has been read."""
         if self._extent and self._pieces:
             archived = self._extent.last.known - self.known
+            logs = read_logs({"the primary": self._address}, self._credentials)
+            if not logs:
+                raise Temporary("The primary does not respond.")
+            on_primary = read_commits(logs[0], self._credentials, latest(self._wanted & archived, CONFIRMED_GTIDS))
             with closing(open_pieces(self._extent.archive, self._pieces, archived, self._keyring)) as pieces:
                 for _, reader in pieces:
-                    yield from ((transaction, reader) for transaction in reader.transactions())
+                    for transaction in reader.transactions():
+                        # The archiver may have read a member whose GTIDs were shifted at the time.
+                        if on_primary.get(transaction.gtid, transaction.committed) != transaction.committed:
+                            problem = f"the archive and the primary have different transactions as {transaction.gtid}"
+                            raise Refused.because([f"{problem}. Use recover-table with a time"])
+                        yield transaction, reader
                     self._remember(reader)
             self._pieces, self.known = range(0), self._extent.last.known
         missing = executed - self.known

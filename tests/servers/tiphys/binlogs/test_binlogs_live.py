@@ -10,6 +10,7 @@ from rich.cells import cell_len
 
 from steps.backups.binlogs.replay.channel import executed
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.join_guard import STATEMENT
 from tests.help.backups.binlogs import Archived, plain_session, purge, sql
 from tests.help.cluster.group_cluster import make_cluster
 from tests.help.mysql.features import has_feature
@@ -71,7 +72,7 @@ def test_updates_of_a_column_become_one_undo_command_after_harmless_ddl(commit):
     assert "  * price  5 -> 6\n" in run(DEMO, "binlogs show", right)
 
 
-def test_unlogged_cascades_cause_a_warning_although_a_secondary_is_read(commit, group, monkeypatch):
+def test_unlogged_cascades_cause_a_warning(commit, group, monkeypatch):
     child = "CREATE TABLE shop.{} (id INT PRIMARY KEY, up INT, FOREIGN KEY (up) REFERENCES {} (id) ON DELETE {})".format
     commit(child("offers", "items", "CASCADE"), child("clicks", "offers", "SET NULL"))
     delete = commit("DELETE FROM shop.items WHERE id = 1")
@@ -82,7 +83,7 @@ def test_unlogged_cascades_cause_a_warning_although_a_secondary_is_read(commit, 
     def warns(command, *arguments):
         return "in shop.items may have cascaded" in words(run(DEMO, f"binlogs {command}", *arguments))
 
-    assert "binlogs of demo-1 were" in words(run(DEMO, "binlogs list"))
+    assert "binlogs of demo-0 were" in words(run(DEMO, "binlogs list"))
     assert warns("show", delete) == is_unlogged
     assert warns("list", "--table", "shop.clicks") == is_unlogged
     assert warns("list", *ITEMS) == is_unlogged and str(delete) in listed(DEMO, *ITEMS)
@@ -110,16 +111,22 @@ def test_dropped_table_has_the_names_of_its_logged_ddl_and_no_command_that_needs
     assert "drop shop.t" in text and "tiphys submit" not in text and "from a backup" in text
 
 
+def test_join_guard_is_not_listed_as_a_mistake(commit):
+    guard, delete = commit(STATEMENT), commit("DELETE FROM shop.items")
+    assert str(delete) in (found := listed(DEMO)) and str(guard) not in found
+
+
 @pytest.mark.soak
-def test_secondary_is_read_unless_only_the_primary_has_the_binlogs(commit, group):
+def test_primary_is_read_unless_only_a_secondary_has_the_binlogs(commit, group):
     first = commit("DELETE FROM shop.items WHERE id = 1")
-    assert "binlogs of demo-1 were" in words(run(DEMO, "binlogs list"))
-    for member in group[1:]:
+    assert "binlogs of demo-0 were" in words(run(DEMO, "binlogs list"))
+    for member in group:
         sql(member, f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{first}')")
-        purge(member)
-    text = words(run(DEMO, "binlogs list"))
-    assert "binlogs of demo-0 were" in text and str(first) in text
     purge(group[0])
+    text = words(run(DEMO, "binlogs list"))
+    assert "those of demo-1, and could not be confirmed" in text and str(first) in text
+    for member in group[1:]:
+        purge(member)
     assert "has purged" in run(DEMO, "binlogs show", first, code=1)
     assert "older ones are purged" in words(run(DEMO, "binlogs list"))
     assert "has not executed" in run(DEMO, "binlogs show", f"{first}999", code=1)

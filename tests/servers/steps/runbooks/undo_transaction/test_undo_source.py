@@ -7,6 +7,8 @@ import pytest
 
 from steps.backups.binlogs.archive.documents import Fork
 from steps.backups.binlogs.archive.layout import Archive
+from steps.backups.binlogs.commits import read_commits
+from steps.cluster.join_guard import STATEMENT
 from steps.core.errors import Temporary
 from steps.runbooks.undo_transaction.source import Log
 from tests.help.backups.binlogs import purge, sql
@@ -60,3 +62,18 @@ def test_reading_starts_at_the_file_with_the_first_transaction(source):
     purge(source.primary)
     with pytest.raises(Temporary, match="just purged"):
         Log(None, gtids, source.primary.address, ROOT, None)
+
+
+def test_range_may_contain_the_join_guards_transaction(source):
+    gtids, before = delete_rows(source)
+    gtids |= source.commit(STATEMENT)
+    assert (run_undo(source, gtids).verdict, sql(source.primary, "TABLE app.t")) == ("undone", before)
+
+
+def test_archived_gtid_is_refused_if_the_primary_committed_it_at_another_time(source, monkeypatch):
+    gtids, _ = delete_rows(source)
+    source.catch_up()
+    monkeypatch.setattr(
+        f"{Log.__module__}.read_commits", lambda *args: dict.fromkeys(read_commits(*args), datetime.now(UTC))
+    )
+    assert f"different transactions as {gtids}" in run_undo(source, gtids).problem
