@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.scenarios.join_guards import guarding_all_clusters
 from tests.scenarios.operator_changes import Changes, recorded
 from tests.scenarios.platform_run import UNSYNCED, Platform, older_version, start, stop
 
@@ -42,7 +43,8 @@ def platform(request: pytest.FixtureRequest) -> Iterator[Platform]:
         if not any(item.get_closest_marker("soak") for item in request.session.items):
             for schedule in running.kube.all("cronworkflows"):
                 running.kube.patch("cronworkflows", schedule["metadata"]["name"], {"spec": {"suspend": True}})
-        yield running
+        with guarding_all_clusters(running.kube):
+            yield running
     finally:
         left = stop(running)
     assert not left, f"tiphys down left processes behind: {left}"

@@ -116,10 +116,23 @@ def join(address: str, admin: Account, recovery: Account, peers: Sequence[str], 
         if not _accepts(address, recovery):
             # MySQL Shell also creates the account on the joining server, which the other members connect to.
             create_local(session, recovery_statements(recovery))
+        if follows_9_3(admin):
+            _renew_recovery_account(peers, admin, recovery)
         _prepare(session, admin, recovery, seeds(peers))
         _match_group_mode(session, peers[0], admin)
         session.rows("SET GLOBAL group_replication_clone_threshold=%s", (1 if clone else _NEVER,))
         session.run("START GROUP_REPLICATION")
+
+
+def _renew_recovery_account(peers: Sequence[str], admin: Account, recovery: Account) -> None:
+    """Commit tagged account changes on the primary, as MySQL Shell does before every join (docs/join-guard.md)."""
+    create, _, grant = recovery_statements(recovery)  # The members share this account, so it keeps its password.
+    for peer in peers:
+        with suppress(SqlError), Session(admin.user, admin.password, address=peer) as session:
+            # This fails on a secondary. In a stuck group it times out, where an account change would block all logins.
+            probe = f"UPDATE {SCHEMA}.clusters SET attributes = JSON_SET(attributes, '$.lastJoin', UUID())"
+            session.run(clusterset.TAG_TRANSACTIONS, probe)
+            return session.run_each([create, grant])
 
 
 def _accepts(address: str, account: Account) -> bool:
@@ -237,8 +250,9 @@ def update_metadata(
         SqlError: The server is no longer the primary or is not responding.
     """
     with Session(admin.user, admin.password, address=address) as session:
-        # MySQL Shell would tag most of these changes. That is not imitated, because a server that joins right after a
-        # tagged transaction can apply the next one twice. See docs/troubleshooting.md.
+        # On a real cluster, a Router adds its own row, without a tag. MySQL Shell makes all other changes.
+        if follows_9_3(admin) and (current.instances != desired.instances or current.routers - desired.routers):
+            session.run(clusterset.TAG_TRANSACTIONS)
         session.run("START TRANSACTION")
         for instance in current.instances - desired.instances:
             session.rows(

@@ -168,7 +168,7 @@ def test_cluster_with_generated_account_names_is_the_primary_of_a_clusterset(soc
         group.update_metadata(ADDRESS, GENERATED, GROUP, alone, routed)
         assert not awaits_registration([ADDRESS], ROUTER, 1)
         group.update_metadata(ADDRESS, GENERATED, GROUP, routed, alone)
-        assert executed(session) == created.replace(":mysqlsh", ":1-2:mysqlsh")
+        assert executed(session) == f"{GROUP}:1:mysqlsh:1-{int(created.rpartition('-')[2]) + 1}"
 
 
 def test_generated_account_is_added_to_old_or_cloned_data_and_earlier_accounts_remain(socket: str) -> None:
