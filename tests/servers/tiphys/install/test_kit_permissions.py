@@ -164,7 +164,8 @@ def run_schedule(api):
 
 
 def test_binlog_schedule_is_idle_until_reap_sees_a_cluster_opt_in(own_api, admin):
-    admin.label("innodbclusters", "demo", {"tiphys.dev/join-guard": "off"})
+    for cluster in admin.clusters():
+        admin.label("innodbclusters", cluster.name, {"tiphys.dev/join-guard": "off"})
     admin.create("cronworkflows", schedule_binlogs.build().to_dict())
     assert run_schedule(own_api).clusters == 0
     run_reap(own_api, KIT_ROLES)
@@ -175,7 +176,8 @@ def test_binlog_schedule_is_idle_until_reap_sees_a_cluster_opt_in(own_api, admin
 
 
 def test_binlog_schedule_ends_its_idle_state_even_if_s3_is_not_configured(own_api, admin, monkeypatch):
-    admin.label("innodbclusters", "demo", {"tiphys.dev/join-guard": "off"})
+    for cluster in admin.clusters():
+        admin.label("innodbclusters", cluster.name, {"tiphys.dev/join-guard": "off"})
     monkeypatch.delenv("S3_BUCKET", raising=False)
     admin.create("cronworkflows", schedule_binlogs.build().to_dict())
     admin.create("workflowtemplates", archive_binlogs.build().to_dict())
