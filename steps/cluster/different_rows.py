@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
 
 from steps.cluster.resource import Cluster
-from steps.cluster.topology import Topology
+
+if TYPE_CHECKING:
+    from steps.cluster.topology import Topology
 
 ANNOTATION = "tiphys.dev/different-rows"
 
@@ -35,6 +38,9 @@ class DifferentRows:
             return cls(**json.loads(cluster.annotations.get(ANNOTATION, "{}")))
         except (ValueError, TypeError):
             return cls()
+
+    def mark(self, topology: Topology) -> Topology:
+        return replace(topology, different_rows=tuple(self.pods(topology)))
 
     def includes_primary(self, topology: Topology) -> bool:
         """Return whether a server that differed has since become the primary."""

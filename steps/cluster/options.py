@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 from typing import Protocol, TypeVar
 
 import click
 
-from steps.core.advice import Advice, Risk, submit
+from steps.core.advice import Advice, Risk, manual, submit
 from steps.core.declare import TargetOptions, option, option_field
 from steps.core.errors import BadParameters
 from steps.core.log import log
-from steps.core.parameters import OBJECT_NAME, Text
+from steps.core.parameters import OBJECT_NAME, Text, as_text
+from steps.core.registry import steps_of
 
 workflow = option(
     "--workflow",
@@ -100,7 +101,15 @@ def log_obstacles(obstacles: Iterable[Obstacle], accepted: Collection[str]) -> N
         log("obstacle-found", name=item.name, seen=item.seen, means=item.means, accepted=item.name in accepted)
 
 
-def resubmit(runbook: str, options: RunOptions, reason: str, risk: Risk = Risk.NONE, **changes: object) -> Advice:
+def resubmit(runbook: str, options: object, reason: str, risk: Risk = Risk.NONE, **changes: object) -> Advice:
     """Return the advice to make a real run with the same options, except for `changes`."""
-    given = {each.name: value for each in fields(options) if (value := getattr(options, each.name)) != each.default}
-    return submit(runbook, reason, risk, **given | {"namespace": None, "workflow": None, "dry_run": False} | changes)
+    defaults = {each.name.replace("-", "_"): each.default for step in steps_of(runbook) for each in step.parameters}
+    values = vars(options) | {"namespace": None, "workflow": None} | changes
+    values = {name: value for name, value in values.items() if as_text(value) != defaults.get(name)}
+    values["dry_run"] = changes.get("dry_run", False)
+    needs_pause = values.pop("sync_paused", False)
+    run = submit(runbook, reason, risk, **values)
+    if not needs_pause:
+        return run
+    command = f"{run.command(vars(options)['namespace'])} -p sync-paused=true"
+    return manual(f"Pause the GitOps sync until Git has the change, and run:\n{command}", reason, risk)

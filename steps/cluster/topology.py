@@ -15,6 +15,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials,
 from steps.clients.mysql.tls import NOT_VERIFIED
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
+from steps.cluster.different_rows import DifferentRows
 from steps.core.errors import Refused
 from steps.core.threads import map_in_threads
 
@@ -92,6 +93,7 @@ class Topology:
         quorum: Whether more than half of the members report the same view, and most members in that view are reachable.
         views: Each server's own view, by pod name.
         unreachable: The error for each pod that did not report a view.
+        different_rows: The pods in which compare-members has found rows that differ from the primary's.
     """
 
     cluster: str
@@ -101,6 +103,7 @@ class Topology:
     quorum: bool = False
     views: Mapping[str, View] = field(default_factory=dict)
     unreachable: Mapping[str, str] = field(default_factory=dict)
+    different_rows: tuple[str, ...] = ()
 
     @property
     def online(self) -> int:
@@ -304,7 +307,7 @@ def read_topology(
     login = credentials or root_credentials(kube, resource)
     addresses = server_addresses(kube.servers(cluster))
     views, unreachable = read_views(addresses, login, timeout=timeout)
-    return majority_topology(cluster, int(resource["spec"].get("instances", 1)), views, unreachable)
+    return DifferentRows.of(resource).mark(majority_topology(cluster, resource.server_count, views, unreachable))
 
 
 def executed_gtids(address: str, pod: str, credentials: Credentials, timeout: float) -> str:

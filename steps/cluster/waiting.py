@@ -10,6 +10,7 @@ from steps.clients.kube.pods import backoff_reason, is_ready, name_of, why_not_r
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import ClusterSet, cluster_set_of
+from steps.cluster.different_rows import DifferentRows
 from steps.cluster.operator.pending_work import PendingWork, read_pending_work
 from steps.cluster.resource import Cluster
 from steps.cluster.topology import Topology, majority_topology, read_views, server_addresses
@@ -114,7 +115,7 @@ def read_cluster(kube: Kube, cluster: str, credentials: Credentials) -> ClusterS
     resource = kube.cluster(cluster)
     servers, routers = kube.servers(cluster), kube.routers(cluster)
     views, unreachable = read_views(server_addresses(servers), credentials)
-    topology = majority_topology(cluster, resource.server_count, views, unreachable)
+    topology = DifferentRows.of(resource).mark(majority_topology(cluster, resource.server_count, views, unreachable))
     return ClusterSnapshot(
         cluster=resource,
         servers=servers,

@@ -100,6 +100,7 @@ def test_first_advice_ends_the_incident(sites, name):
     sites.kind = kind
     steps = [entry.get("runbook", "by hand") for entry in followed]
     print(f"incident {name}: {len(runs)} runs: {', '.join(steps)}", flush=True)
-    assert [step for step in steps if step in {*cures, REBUILD}] == cures
+    submitted = [entry.get("runbook") for entry in followed if "discard-old" not in entry.get("parameters", ())]
+    assert [each for each in submitted if each in {*cures, REBUILD}] == cures
     assert not site.by_hand or "by hand" in steps
     assert not cause or runs[0].outputs["summary"].startswith(f"{site.name}: {cause}:")

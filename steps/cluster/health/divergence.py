@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from steps.cluster.divergence import MemberComparison
-from steps.cluster.health.finding import OK, Finding, unknown
+from steps.cluster.health.finding import CRITICAL, OK, Finding, unknown
 
 CHECK = "divergence"
 
 
 def judge_divergence(comparison: MemberComparison) -> list[Finding]:
-    """Report agreement, skipped members and leftover test tables. `diverged_findings` reports the differences."""
+    """Report differences, skipped members and leftover test tables. The diagnosis finds the members to rebuild."""
     findings = []
-    if comparison.compared and not comparison.differences:
+    if comparison.differences:
+        impact = "the members' data may differ although all are ONLINE, so a failover can lose writes"
+        findings.append(Finding(CHECK, CRITICAL, comparison.summary(), impact, "correct the findings above first"))
+    elif comparison.compared:
         agreed = MemberComparison(comparison.compared, comparison.transactions)
         findings.append(Finding(CHECK, OK, agreed.summary()))
     if comparison.skipped:

@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.options import resubmit
 from steps.cluster.restarts.restart import reasons_not_to_restart
 from steps.cluster.restarts.restart_plan import too_few_servers
 from steps.cluster.restarts.soundness import handover_refusals
 from steps.cluster.waiting import ClusterSnapshot
-from steps.core import advice
 from steps.core.advice import Advice, Risk
-from steps.core.parameters import as_text
-from steps.core.registry import steps_of
 
 
 def restart_refusals(
@@ -32,17 +30,4 @@ def outage_advice(runbook: str, options: object, refusals: Collection[str], serv
     if not refusals or list(refusals) != too_few_servers(servers):
         return []
     reason = "The cluster has fewer than three servers, so a restart interrupts it."
-    return [again(runbook, options, reason, Risk.DOWNTIME, allow_outage=True)]
-
-
-def again(runbook: str, options: object, reason: str, risk: Risk = Risk.NONE, **changes: object) -> Advice:
-    """Return the advice to repeat a run with some options changed, and not as a dry run."""
-    defaults = {each.name.replace("-", "_"): each.default for step in steps_of(runbook) for each in step.parameters}
-    values = vars(options) | changes | dict.fromkeys(("namespace", "workflow", "dry_run"))
-    values = {name: value for name, value in values.items() if as_text(value) != defaults.get(name)}
-    needs_pause = values.pop("sync_paused", False)
-    run = advice.submit(runbook, reason, risk, **values)
-    if not needs_pause:
-        return run
-    command = f"{run.command(vars(options)['namespace'])} -p sync-paused=true"
-    return advice.manual(f"Pause the GitOps sync until Git has the change, and run:\n{command}", reason, risk)
+    return [resubmit(runbook, options, reason, Risk.DOWNTIME, allow_outage=True)]

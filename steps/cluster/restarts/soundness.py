@@ -36,6 +36,8 @@ def unsound_members(topology: Topology, credentials: Credentials) -> dict[str, s
     references = [topology.primary] if topology.primary else online
 
     def why_unsound(member: Member) -> str:
+        if member.pod in topology.different_rows:
+            return "has rows that differ from the primary's, as compare-members found"
         others = [other for other in references if other.id != member.id]
         differences = [found for other in others if (found := _difference(topology, member, other, credentials))]
         return differences[0] if 2 * len(differences) > len(others) else ""
@@ -50,6 +52,7 @@ def warn_of_unsound_members(kube: Kube, cluster: str) -> None:
         credentials = find_login(kube, kube.cluster(cluster)).credentials
         for pod, why in unsound_members(read_topology(kube, cluster, credentials=credentials), credentials).items():
             log("warning-given", message=f"{pod} {why}.")
+            advice.offer(advice.check_cluster(cluster, f"{pod} has diverged."))
     except StepError as error:
         log("members-not-compared", cluster=cluster, why=[str(error)])
 

@@ -9,7 +9,7 @@ from steps.backups.status.divergence import diverged_findings
 from steps.cluster.client import Kube
 from steps.cluster.divergence import MemberComparison, compare_members
 from steps.cluster.health.facts import Facts
-from steps.cluster.health.finding import CRITICAL, WARNING, Finding, advice_of
+from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, advice_of
 from steps.cluster.health.members import judge_saturation
 from steps.cluster.health.read_facts import read_errant
 from steps.cluster.login import Login, find_login
@@ -21,7 +21,8 @@ from steps.orchestration.diagnosis import causes, group
 from steps.orchestration.diagnosis.resources import read_resources
 
 _CONSEQUENCES = ("quorum", "primary", "members", "pods", "writes", "reads", "routers", "operator", "servers")
-"""The checks that fail in most incidents, whatever the cause."""
+_DIVERGENCE = ("divergence", "errant transactions")
+"""The checks whose advice is that of the diagnosis."""
 
 
 @dataclass(frozen=True)
@@ -34,9 +35,9 @@ class Diagnosis:
     def explain(self, findings: Sequence[Finding]) -> list[Finding]:
         """Put the causes before other findings, and replace the advice of those that are only consequences."""
         result = list(self.causes)
-        explained = {(each.check, each.severity) for each in self.causes}
+        explained = {(each.check, level) for each in self.causes for level in (each.severity, OK)}
         for each in findings:
-            if self.advice and each.check in _CONSEQUENCES and each.run:
+            if self.advice and each.check in _CONSEQUENCES + _DIVERGENCE and each.run:
                 each = replace(each, run="", advice=self.advice)
             if (each.check, each.severity) not in explained:
                 result.append(each)

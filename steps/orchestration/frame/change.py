@@ -30,7 +30,7 @@ from steps.cluster.policy.production import is_production
 from steps.cluster.resource import Cluster
 from steps.cluster.restarts.soundness import warn_of_unsound_members
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
-from steps.core.advice import Advice
+from steps.core.advice import Advice, offer_only
 from steps.core.declare import TargetOptions
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
@@ -178,6 +178,8 @@ class Change(ABC, Generic[Options, Outputs]):
             if plan.refusals:
                 raise self.refusal(plan, self.outputs(self.describe_refusal(plan)) if self.dry_run else None)
             if self.dry_run:
+                if plan.nothing_to_do:
+                    offer_only()
                 return self.outputs(plan.nothing_to_do or self.describe(plan, DRY_RUN))
             if not self.interrupted:
                 if plan.nothing_to_do:
@@ -283,7 +285,7 @@ class Change(ABC, Generic[Options, Outputs]):
                 raise
             self.verified = True
             self.conclude()
-            if self.declaration.joins_members:
+            if self.declaration.joins_members and not self.declaration.cures:
                 warn_of_unsound_members(self.kube, self.cluster)
 
     @contextmanager

@@ -8,11 +8,10 @@ from __future__ import annotations
 
 from steps.cluster.client import Kube
 from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.policy.declared import read_declarations
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL, SCRATCH_LABEL
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.core.errors import StepError
 from steps.core.log import log
-from steps.orchestration.schedules.start import opted_in
+from steps.orchestration.schedules.start import select_clusters
 
 SCHEDULE = "schedule-binlogs"
 IDLE_LABEL = "tiphys.dev/idle"
@@ -30,15 +29,7 @@ def set_idle(kube: Kube, *, idle: bool) -> None:
         log("schedule-interval-not-changed", schedule=SCHEDULE, why=str(error))
 
 
-def is_needed(kube: Kube) -> bool:
-    """Return whether a cluster has an archiver or a join guard, or is a group that may get a guard at any moment."""
-    clusters = list(map(read_declarations(kube).apply, kube.clusters()))
-    groups = [each for each in clusters if each.server_count > 1 and SCRATCH_LABEL not in each.labels]
-    undecided = [each for each in groups if JOIN_GUARD not in each.labels]
-    return bool(undecided or opted_in(clusters, BINLOGS_LABEL) or opted_in(clusters, JOIN_GUARD))
-
-
 def resume_if_needed(kube: Kube) -> None:
     """Restore the schedule's normal interval. `reap` calls this, because it runs more often than the idle schedule."""
-    if is_needed(kube):
+    if any(select_clusters(kube, label)[0] for label in (BINLOGS_LABEL, JOIN_GUARD)):
         set_idle(kube, idle=False)

@@ -3,7 +3,13 @@
 from steps.core.runbook import PREFLIGHT, REPAIR, REPAIR_PRIORITY, Declaration
 
 RUNBOOK = Declaration(
-    name="purge-binlogs", lock=REPAIR, limited=False, priority=REPAIR_PRIORITY, changes=("data",), dry_run=PREFLIGHT
+    name="purge-binlogs",
+    lock=REPAIR,
+    limited=False,
+    priority=REPAIR_PRIORITY,
+    changes=("data",),
+    dry_run=PREFLIGHT,
+    cures=True,
 )
 
 STEPS = {

@@ -12,6 +12,7 @@ RUNBOOK = Declaration(
     disruptions={"resize-storage": Disruption.RESTART},
     rollback="steps.runbooks.resize_storage.stateful_set:finish_interrupted",
     cluster_lock=True,
+    cures=True,
     dry_run=PREFLIGHT,
     account="tiphys-resizes",
 )

@@ -12,7 +12,8 @@ from steps.cluster import options as shared
 from steps.cluster.locks.queue import unfinished_rollback
 from steps.cluster.locks.record import SUSPENDED
 from steps.cluster.operator.data_volumes import spec_with_size
-from steps.cluster.restarts.refusals import again, outage_advice
+from steps.cluster.options import resubmit
+from steps.cluster.restarts.refusals import outage_advice
 from steps.cluster.restarts.restart_plan import too_few_servers
 from steps.cluster.spec import gitops
 from steps.cluster.spec.innodbcluster import QUANTITY
@@ -154,7 +155,7 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs]):
             with suppress(StepError):  # The volumes have grown, whatever else keeps a server down.
                 restarts.wait_for_servers()
         if postponed:
-            retry = again(NAME, options, "").command(options.namespace)
+            retry = resubmit(NAME, options, "").command(options.namespace)
             raise StepError(postponed, advice=[advice.manual(f"Correct that, and run:\n{retry}", postponed)])
         advice.offer(*replacement_advice(self.kube, self.resource, fixed))
 

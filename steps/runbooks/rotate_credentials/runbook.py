@@ -11,6 +11,7 @@ RUNBOOK = Declaration(
     dry_run=PREFLIGHT,
     account="tiphys-credentials",
     cluster_lock=True,
+    cures=True,
 )
 
 STEPS = {

@@ -17,13 +17,14 @@ from steps.cluster.secret_advice import rotation_advice
 from steps.cluster.spec.innodbcluster import new_password
 from steps.cluster.topology import read_topology
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster, wait_until
-from steps.core.advice import Advice, Risk, offer, submit
+from steps.core.advice import Advice, Risk, offer, submit, take_offered
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.polling import now, poll
 from steps.core.report.text import numbered, wrapped
+from steps.orchestration.diagnosis.follow_up import remaining_advice
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.rotate_credentials import plan as rules
 from steps.runbooks.rotate_credentials.plan import NEITHER, SECRET, SERVER, Action, Rotation
@@ -144,6 +145,11 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
     def verify(self) -> None:
         for user, password in self.logins.items():
             self.servers.verify_login(user, password)
+
+    def conclude(self) -> None:
+        if self.workflow and (own := take_offered()):
+            # The rest of an incident is more urgent than the old password.
+            offer(*remaining_advice(RUNBOOK.name, vars(self.options)), *own)
 
     def outputs(self, summary: str) -> RotateCredentialsOutputs:
         return RotateCredentialsOutputs(summary=summary or "\n".join(self.lines), next_command=self.next_command)

@@ -18,7 +18,7 @@ from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
-from steps.orchestration.schedules.idle import is_needed, set_idle
+from steps.orchestration.schedules.idle import set_idle
 from steps.orchestration.schedules.start import ARCHIVE, GUARD, ScheduleProblem, select_clusters
 from steps.runbooks.schedule_binlogs.runs import ClusterRuns, live_runs
 
@@ -60,7 +60,7 @@ def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:
     """
     resources, problems = select_clusters(kube, BINLOGS_LABEL)
     guarded, guards = select_clusters(kube, JOIN_GUARD)[0], list[str]()
-    set_idle(kube, idle=not (resources or guarded or is_needed(kube)))
+    set_idle(kube, idle=not (resources or guarded))
     live = live_runs(kube) if resources or guarded else []
     for resource in guarded:
         runs = ClusterRuns(kube, resource, live, now)

@@ -13,6 +13,7 @@ RUNBOOK = Declaration(
     rollback="steps.runbooks.set_resources.rollback:rollback_from_lock",
     rollback_seconds=3600,
     cluster_lock=True,
+    cures=True,
     work_tables=True,
     dry_run=PREFLIGHT,
     account="tiphys-resources",

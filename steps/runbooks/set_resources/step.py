@@ -15,8 +15,9 @@ from steps.cluster.locks.record import SUSPENDED, ClusterLock
 from steps.cluster.login import find_login
 from steps.cluster.operator.images import resume_updates
 from steps.cluster.operator.resources import spec_fragment
+from steps.cluster.options import resubmit
 from steps.cluster.resource import Cluster
-from steps.cluster.restarts.refusals import again, outage_advice
+from steps.cluster.restarts.refusals import outage_advice
 from steps.cluster.restarts.restart import reasons_not_to_restart
 from steps.cluster.restarts.restart_plan import RestartOptions
 from steps.cluster.restarts.revisions import outdated_pods, update_revision
@@ -130,7 +131,7 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs]):
                 f"{manager} manages {self.cluster}, and a sync could restore a memory limit that the larger buffer "
                 f"pool exceeds. Pause the sync ({manager.pause}), and confirm that with sync-paused"
             )
-            return Plan(refusals=[reason], advice=[again(NAME, options, f"{reason}.", sync_paused=True)])
+            return Plan(refusals=[reason], advice=[resubmit(NAME, options, f"{reason}.", sync_paused=True)])
         log("plan-made", cluster=self.cluster, changes=change.lines(), plan="; ".join(planned.steps))
         self._adopt(change, planned.warnings)
         return Plan(
@@ -172,7 +173,7 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs]):
             if self.change.is_rescue and "(OOMKilled)" in str(error):
                 memory = format_amount("memory", 2 * amount(self.options.memory))
                 error.advice.append(
-                    again(NAME, self.options, "A server was killed with the new limit too.", memory=memory)
+                    resubmit(NAME, self.options, "A server was killed with the new limit too.", memory=memory)
                 )
             raise
 
@@ -192,7 +193,7 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs]):
         self.warnings = [*self.warnings, reason]
         if down:
             advice.offer(advice.submit("repair-cluster", f"Not ONLINE: {down}.", cluster=self.cluster, dry_run=False))
-        advice.offer(again(NAME, self.options, reason, Risk.DOWNTIME, allow_outage=self.resource.server_count < 3))
+        advice.offer(resubmit(NAME, self.options, reason, Risk.DOWNTIME, allow_outage=self.resource.server_count < 3))
 
     def roll_back(self) -> str:
         return roll_back(self.kube, self.cluster, self.held.lock)

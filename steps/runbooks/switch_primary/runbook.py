@@ -9,6 +9,7 @@ RUNBOOK = Declaration(
     priority=REPAIR_PRIORITY,
     disruptions={"switch-primary": Disruption.SWITCH},
     cluster_lock=True,
+    cures=True,
     work_tables=True,
     dry_run=PREFLIGHT,
     webhook=("cluster", "to", "measure", "transaction-seconds", "timeout-seconds", "dry-run"),

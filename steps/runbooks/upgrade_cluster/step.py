@@ -20,9 +20,9 @@ from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.hold import interrupted_run
 from steps.cluster.operator.images import resume_updates, tags
+from steps.cluster.options import resubmit
 from steps.cluster.policy import approved_plan, protection
 from steps.cluster.resource import Cluster
-from steps.cluster.restarts.refusals import again
 from steps.cluster.restarts.restart_plan import (
     SERVER_CONTAINER,
     SPARED,
@@ -179,7 +179,7 @@ def _acceptance(plan: Plan, cluster: Cluster, options: CheckUpgradeOptions) -> l
     changes = {name: True for name, reasons in lifted.items() if set(reasons) & set(plan.refusals)}
     accept = ",".join(sorted({each.name for each in stopping})) or None
     reason = f"The upgrade needs your consent: {'; '.join(plan.refusals)}."
-    return [again(NAME, options, reason, Risk.DOWNTIME, accept=accept, **changes)]
+    return [resubmit(NAME, options, reason, Risk.DOWNTIME, accept=accept, **changes)]
 
 
 class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs]):

@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from steps.clients.mysql.connection import query
 from steps.cluster.credentials import root_credentials
+from steps.cluster.policy.declaration import JOIN_GUARD
 from tests.help.local.damage import crash, server_files
 from tests.help.waiting import eventually
 from tests.scenarios import resource_faults as resources
@@ -102,6 +103,8 @@ def shifted_member(site):
         site.synchronize()
         return len({site.sql(pod, "SELECT @@gtid_executed")[0] for pod in site.pods}) > 1
 
+    site.kube.label("innodbclusters", site.name, {JOIN_GUARD: "off"})
+    site.stack.callback(site.kube.label, "innodbclusters", site.name, {JOIN_GUARD: None})
     site.pause_operator()
     assert any(is_shifted() for _ in range(6))
     site.paused.close()

@@ -1,5 +1,6 @@
 """Tests that no runbook chooses a shifted or diverged member as the primary, against a real group."""
 
+import json
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -7,6 +8,7 @@ from contextlib import contextmanager
 import pytest
 
 from steps.clients.mysql.connection import query, session
+from steps.cluster import different_rows
 from steps.cluster.group_mode.switch import to_single
 from steps.cluster.health import read_facts
 from steps.cluster.locks.hold import hold_lock
@@ -173,6 +175,13 @@ def test_shifted_member_is_not_chosen_in_any_stage_of_the_shift(kube, group):
     assert executed(group[1]) == executed(group[0]) and counts[1] < counts[0]
     assert choices() == {"demo-2"}, "the member has skipped a transaction at its next rejoin"
     assert switch().new_primary == primary(kube) == "demo-2"
+
+
+def test_member_with_different_rows_is_not_promoted(kube, group):
+    servers = {member.id: member.pod == "demo-1" for member in read_topology(kube, "demo").members}
+    kube.annotate("innodbclusters", "demo", {different_rows.ANNOTATION: json.dumps({"servers": servers})})
+    with pytest.raises(Refused, match="demo-1 has rows that differ"):
+        switch("demo-1", dry_run=True)
 
 
 def test_named_member_needs_the_acceptance(kube, group, capsys):
