@@ -116,7 +116,6 @@ ACCOUNTS_BY_MODULE = {
     "cluster/tls.py": [RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, GAME_DAYS, CONFIG, UPGRADES, "tiphys-binlogs", REBUILDS],
     "cluster/spec/quota.py": [RUNBOOKS, VERIFICATIONS, "tiphys-clones"],
     "cluster/restarts/down_members.py": [SET_RESOURCES, "tiphys-resizes", CONFIG, UPGRADES, REAP],
-    "cluster/login.py": [RUNBOOKS, SET_RESOURCES, "tiphys-resizes"],
     "cluster/operator/old_server.py": [RUNBOOKS],
     "cluster/operator/old_volumes.py": [RUNBOOKS],
     "cluster/spec/references.py": [RUNBOOKS, VERIFICATIONS],

@@ -21,7 +21,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Temporary
-from steps.orchestration.schedules.idle import is_needed
+from steps.orchestration.schedules import idle
 from steps.orchestration.schedules.start import ScheduleProblem
 from steps.runbooks.archive_binlogs.history import history_of
 from steps.runbooks.schedule_binlogs.step import reconcile
@@ -97,13 +97,13 @@ def test_one_join_guard_runs_and_overlaps_with_its_replacement(schedule):
     assert schedule.tick(0) == [] and schedule.runs() == [new]
 
 
-def test_schedule_is_idle_only_if_no_group_may_get_a_join_guard(schedule):
-    schedule.kube.label("innodbclusters", schedule.name, {"tiphys.dev/binlogs": None})
-    assert not is_needed(schedule.kube)
-    schedule.kube.patch_cluster(schedule.name, {"spec": {"instances": 3}})
-    for value, needed in ((None, True), ("on", True), ("off", False)):
-        schedule.kube.label("innodbclusters", schedule.name, {JOIN_GUARD: value})
-        assert is_needed(schedule.kube) == needed
+@pytest.mark.parametrize("value", [None, "on", "off"])
+def test_only_the_label_of_the_join_guard_wakes_the_schedule(schedule, monkeypatch, value):
+    calls = []
+    monkeypatch.setattr(idle, "set_idle", lambda kube, idle: calls.append(idle))
+    schedule.kube.label("innodbclusters", schedule.name, {"tiphys.dev/binlogs": None, JOIN_GUARD: value})
+    idle.resume_if_needed(schedule.kube)
+    assert calls == [False] * (value == "on")
 
 
 def test_another_version_replaces_the_archiver(schedule):
