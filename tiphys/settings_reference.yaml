@@ -282,6 +282,7 @@
     TIPHYS_APPROVED_AT: The time of the run's latest approval.
     TIPHYS_RUN_SECONDS: The seconds since the run started.
     TIPHYS_PLAN: Digests of the plan that awaits approval or was approved.
+    TIPHYS_RUNBOOK: The runbook whose output `next` the step writes.
     TIPHYS_MUTEXES: The mutexes for which the run has queued.
     TIPHYS_RESTORE: The parameters of a restore, for the step that creates its cluster.
     TIPHYS_ROLLBACK: The rollback function of your own runbook.

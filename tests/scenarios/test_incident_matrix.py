@@ -50,6 +50,11 @@ INCIDENTS = {
     "damaged-member+changed-secret": ("plain", [f.damaged_member, f.changed_secret], "root Secret", [ROTATE, REBUILD]),
     "outage+damaged-member": ("plain", [f.outage_with_damaged_member], "quorum", [REPAIR, REBUILD]),
     "lost-quorum": ("plain", [f.lost_quorum], "quorum", [REPAIR, REBUILD, REBUILD]),
+    "router-password": ("plain", [f.changed_router_password], "Router Secret", [ROTATE]),
+    "locked-root": ("plain", [f.locked_root], "root Secret", []),
+    "writable-secondary": ("plain", [f.writable_secondary], "writers", []),
+    "deleted-claim": ("plain", [f.deleted_claim], "deleted claim", [REBUILD]),
+    "failed-applier": ("plain", [f.failed_applier], "", [REBUILD]),
     "full-volume+deleted-binlog": ("small", [f.binlogs, f.deleted_binlog, f.full_volume], "disk", [PURGE]),
     "full-volume+comparison": ("small", [f.binlogs, f.comparison, f.full_volume], "disk", [PURGE]),
     "full-volume+rollback": ("small", [f.unfinished_rollback, f.full_volume], "disk", [RESIZE]),
@@ -102,5 +107,5 @@ def test_first_advice_ends_the_incident(sites, name):
     print(f"incident {name}: {len(runs)} runs: {', '.join(steps)}", flush=True)
     submitted = [entry.get("runbook") for entry in followed if "discard-old" not in entry.get("parameters", ())]
     assert [each for each in submitted if each in {*cures, REBUILD}] == cures
-    assert not site.by_hand or "by hand" in steps
+    assert not site.by_hand.keys() - {"Wait"} or "by hand" in steps
     assert not cause or runs[0].outputs["summary"].startswith(f"{site.name}: {cause}:")

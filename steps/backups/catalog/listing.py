@@ -103,6 +103,7 @@ class Backup:
     owner: str = ""
     foreign: bool = False
     diverged: bool = False
+    pod: str = ""
 
     @property
     def physical(self) -> bool:
@@ -361,6 +362,7 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
             gtid_after=str(document.get("gtidAfter") or ""),
             owner=str(document.get("owner") or ""),
             diverged=bool(document.get("diverged")),
+            pod=str(document.get("pod") or ""),
         )
     except (KeyError, TypeError, ValueError) as error:
         raise InvalidDump(f"{MANIFEST} is damaged: {type(error).__name__} {error}") from error

@@ -91,6 +91,7 @@ def binlog_status(extent: Extent, backups: Sequence[Backup], now: datetime) -> B
         candidate
         for candidate in backups
         if candidate.verdict != FAIL
+        and not candidate.diverged
         and belongs_to(candidate, history)
         and gtids_of(candidate).contains(extent.first.before)
     ]

@@ -161,7 +161,7 @@ def judge_operator(facts: Facts) -> list[Finding]:
             WARNING,
             f"{status}; the members report: {topology.summary()}",
             "the operator's status is out of date, or the operator is not running",
-            "wait a few minutes; if the difference lasts, check the operator's pod",
+            "rely on the state that the members report, and check that the operator's pod is running",
         )
     ]
 

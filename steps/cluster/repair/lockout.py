@@ -35,7 +35,7 @@ def try_write(address: str, router: Credentials) -> int:
 
 
 def read_lockouts(connection: Connection, variables: Mapping[str, str], write_error: int, *, writes: bool) -> list[str]:
-    """Return the variables of an ONLINE member that lock applications out. `writes` is whether it should accept any."""
+    """Return the variables of a server that lock applications out. `writes` is whether it should accept any."""
     persisted = {name for (name,) in query(connection, _PERSISTED)}
     names = [name for name in SWITCHES if variables.get(name) == "ON" or name in persisted]
     # MySQL Shell persists super_read_only, and a primary is read-only during a switchover.

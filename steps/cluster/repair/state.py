@@ -32,6 +32,7 @@ class Status:
         waits_for_space: Whether a commit hangs, and the server has recently logged that its disk is full.
         write_error: The error of a write by an ordinary account on a primary, or 0.
         lockouts: Variables that keep applications from using the server, now or after a restart.
+        later_lockouts: The same for a server that is not ONLINE. They stay set until it is.
         lock_holders: Sessions whose explicit locks block the applier or all writes.
         channel_errors: The error number of each broken channel in `channels`.
     """
@@ -55,6 +56,7 @@ class Status:
     waits_for_space: bool = False
     write_error: int = 0
     lockouts: tuple[str, ...] = ()
+    later_lockouts: tuple[str, ...] = ()
     init_connect: str = ""
     lock_holders: tuple[int, ...] = ()
     is_cloning: bool = False
@@ -144,6 +146,11 @@ class Survey:
     def server_uuids(self) -> set[str]:
         """The UUIDs of the servers that respond or are in the cluster metadata."""
         return {uuid for status in self.servers.values() for uuid in (status.uuid, *status.registered)}
+
+    @property
+    def lockouts(self) -> list[str]:
+        """The variables that a repair turns off, now or when their server is ONLINE."""
+        return sorted({name for each in self.servers.values() for name in (*each.lockouts, *each.later_lockouts)})
 
     @property
     def absent(self) -> list[str]:

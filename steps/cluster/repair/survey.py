@@ -220,10 +220,11 @@ def read_status(connection: Connection, pods: Collection[str], write: Callable[[
         is_cloning=bool(query(connection, _CLONING)),
         channel_errors={name: number for name, number in errors if name in own_channels},
     )
-    if status.state != "ONLINE" or not view.has_quorum:
-        return status
     # MySQL Shell fences the clusters of a ClusterSet with the same variables.
     is_standalone = status.cluster_set.clusters <= 1
+    if status.state != "ONLINE" or not view.has_quorum:
+        later = read_lockouts(connection, variables, 0, writes=False) if is_standalone else ()
+        return replace(status, later_lockouts=tuple(later))
     writes = status.is_primary and is_standalone and not status.backlog
     error = write() if writes or variables["init_connect"] else 0
     holders = query(connection, _LOCK_HOLDERS) if status.backlog or (writes and error == LOCK_TIMEOUT) else []

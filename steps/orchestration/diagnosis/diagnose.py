@@ -23,6 +23,8 @@ from steps.orchestration.diagnosis.resources import read_resources
 _CONSEQUENCES = ("quorum", "primary", "members", "pods", "writes", "reads", "routers", "operator", "servers")
 _DIVERGENCE = ("divergence", "errant transactions")
 """The checks whose advice is that of the diagnosis."""
+_STALE = ("operator", "role labels")
+"""The checks of values that the operator updates only at its next event. They need no action."""
 
 
 @dataclass(frozen=True)
@@ -46,7 +48,7 @@ class Diagnosis:
     def next(self, cluster: str, findings: Sequence[Finding] = ()) -> list[Advice]:
         """Return the output `next`. The advice of other findings is given once the incident is over."""
         problems = [each for level in (CRITICAL, WARNING) for each in findings or self.causes if each.severity == level]
-        return list(self.advice) or advice_of(cluster, problems)
+        return list(self.advice) or advice_of(cluster, [each for each in problems if each.check not in _STALE])
 
 
 def diagnose_cluster(kube: Kube, cluster: str) -> Diagnosis:

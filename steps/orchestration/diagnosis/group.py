@@ -60,7 +60,9 @@ def run_advice(survey: Survey, request: Request, plan: Plan, namespace: str) -> 
     losses = () if plan.is_running else plan.losses
     # The text of an action can quote a setting, which must not be sent to chat.
     actions = [each.text.partition(" (")[0] for each in plan.actions if each.kind is not Kind.WAIT]
-    parts = [plan.situation, f"the repair will {join_names(actions) or 'wait for the group'}"]
+    if later := sorted({name for status in survey.servers.values() for name in status.later_lockouts}):
+        actions.append(f"turn off {join_names(later)}")
+    parts = [plan.situation, f"the repair will {', then '.join(actions) or 'wait for the group'}"]
     parts += [f"could be lost: {'; '.join(losses)}"] if losses else []
     parts += [f"spreads to all members: {'; '.join(plan.spreads)}"] if plan.spreads else []
     advice = submit(

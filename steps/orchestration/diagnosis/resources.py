@@ -17,14 +17,16 @@ from steps.cluster.health.outage import DAMAGED, DISK_FULL, why_absent
 from steps.cluster.health.read_kube import read_volumes
 from steps.cluster.health.servers import Server
 from steps.cluster.health.storage import DISK_IMPACT, resize_advice
-from steps.cluster.operator.resources import server_resources
+from steps.cluster.locks import cluster_lock
+from steps.cluster.operator.resources import server_resources, spec_resources
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.repair.pods import CONTAINER
 from steps.cluster.repair.state import Survey
 from steps.cluster.resource import Cluster
-from steps.core.advice import Risk, check_cluster, submit
+from steps.core.advice import Advice, Risk, check_cluster, submit
 from steps.core.documents import lookup
 from steps.core.errors import StepError
+from steps.core.report.text import sentence
 from steps.core.timestamps import parse_time
 from steps.orchestration.inspection.space import with_remedies
 
@@ -89,6 +91,12 @@ def read_resources(kube: Kube, cluster: Cluster, credentials: Credentials, surve
             found.exhausted[name] = Finding("disk", CRITICAL, seen, "it starts again once it has space", advice=advice)
         elif is_damaged and reason:
             found.damaged.add(name)
+    limits = {int(amount(lookup(server_resources(pod["spec"]), "limits", "memory"))) for pod in pods}
+    wanted = int(amount(lookup(spec_resources(cluster), "limits", "memory")))
+    if len(limits) > 1 and wanted == max(limits) and cluster_lock.read(cluster) is None:
+        seen = "only some servers have the memory limit of the spec"
+        advice = [_set_memory(cluster, sentence(seen), wanted)]
+        found.warnings.append(Finding("memory", WARNING, seen, "the others may be killed", advice=advice))
     return found
 
 
@@ -109,13 +117,10 @@ def _out_of_memory(cluster: Cluster, pod: Object, severity: str) -> Finding:
     if not limit:
         action = "free memory on its node, or give the servers a memory request with set-resources"
         return Finding("memory", severity, seen, impact, action)
-    advice = submit(
-        "set-resources",
-        f"{seen} at its limit of {limit}. The run doubles the limit and restarts the servers.",
-        Risk.DOWNTIME,
-        cluster=cluster.name,
-        memory=f"{math.ceil(2 * amount(limit) / 2**20)}Mi",
-        measure=False,
-        allow_outage=cluster.server_count < 3 or None,
-    )
-    return Finding("memory", severity, seen, impact, advice=[advice])
+    reason = f"{seen} at its limit of {limit}. The run doubles the limit and restarts the servers."
+    return Finding("memory", severity, seen, impact, advice=[_set_memory(cluster, reason, 2 * int(amount(limit)))])
+
+
+def _set_memory(cluster: Cluster, reason: str, size: int) -> Advice:
+    values = {"memory": f"{math.ceil(size / 2**20)}Mi", "allow_outage": cluster.server_count < 3 or None}
+    return submit("set-resources", reason, Risk.DOWNTIME, cluster=cluster.name, measure=False, **values)

@@ -120,6 +120,7 @@ class Candidate:
     verdict_unreadable: bool = False
     physical: bool = False
     diverged: bool = False
+    pod: str = ""
 
 
 @dataclass(frozen=True)
@@ -136,12 +137,13 @@ def decide(candidates: Sequence[Candidate], rules: RetentionRules, now: datetime
 
     Backups are grouped by kind (dump or physical) and by the schemas and tables they cover. The rules apply to each
     group separately, so that a partial backup never displaces a full one, and a physical backup never displaces a dump.
-    Backups of diverged members are grouped separately too, because `latest` skips them.
+    Backups of diverged members are grouped by member, because each may have the only copy of some rows.
     """
     ordered = _newest_first(candidates)
-    by_selection: dict[tuple[bool, bool, str], list[Candidate]] = {}
+    by_selection: dict[tuple[bool, str | None, str], list[Candidate]] = {}
     for candidate in ordered:
-        by_selection.setdefault((candidate.physical, candidate.diverged, candidate.selection), []).append(candidate)
+        member = candidate.pod if candidate.diverged else None
+        by_selection.setdefault((candidate.physical, member, candidate.selection), []).append(candidate)
     decisions = {decision.name: decision for group in by_selection.values() for decision in _decide(group, rules, now)}
     return [decisions[candidate.name] for candidate in ordered]
 

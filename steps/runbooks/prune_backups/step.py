@@ -278,6 +278,7 @@ def _candidate(backup: Backup, leases: Mapping[str, Sequence[str]]) -> Candidate
         backup.verification_unreadable,
         backup.physical,
         backup.diverged,
+        backup.pod,
     )
 
 

@@ -121,7 +121,8 @@ class PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs]):
             readers = " and ".join([*ignored, "readers that Tiphys does not know"])
             reason = f"Purging more frees space, but {readers} lose the transactions that they have not read yet."
             accept = ",".join(sorted(set(ignored.values()))) or None
-            yield advice.submit(RUNBOOK.name, reason, Risk.DATA_LOSS, cluster=self.cluster, keep="0", accept=accept)
+            risk = Risk.DATA_LOSS if accept else Risk.NONE
+            yield advice.submit(RUNBOOK.name, reason, risk, cluster=self.cluster, keep="0", accept=accept)
 
     def outputs(self, summary: str) -> PurgeBinlogsOutputs:
         if summary:

@@ -37,7 +37,7 @@ def scope(survey: Survey, plan: Plan) -> list[str]:
     The other actions lose no data, and depend on how far the operator has got with its own repair.
     """
     phrases = [f"keeping {action.pod} out of the group" for action in plan.actions if action.kind is Kind.EXCLUDE]
-    phrases += [f"turning off {name}" for each in plan.actions if each.kind is Kind.UNLOCK for name in each.values]
+    phrases += [f"turning off {name}" for name in survey.lockouts]
     source = survey.servers.get(plan.source)
     # A running group keeps its data, whichever member is the primary. One that rejects members may be restarted.
     if source and (not plan.is_running or source.rejects_members):
@@ -76,6 +76,7 @@ def _member(survey: Survey, pod: str) -> str:
         parts.append(f"errant: {describe_gtids(errant)}")
     if not status.single_primary:
         parts.append("multi-primary mode")
+    parts += [f"{name} (turned off once it is ONLINE)" for name in status.later_lockouts]
     parts += [f"replication channel {name!r}" for name in status.channels]
     return ", ".join(parts)
 

@@ -3,6 +3,7 @@
 import os
 import secrets
 import signal
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from steps.clients.mysql.connection import query
@@ -190,3 +191,34 @@ def crash_on_full_volume(site):
 
 def out_of_memory(site):
     resources.oom_crash_loop(site.platform, site.pods[-1])
+
+
+def changed_router_password(site):
+    user = site.kube.secret(f"{site.name}-router")["routerUsername"]
+    site.sql(site.primary, f"ALTER USER '{user}' IDENTIFIED BY 'Emergency-2'")
+    site.synchronize()
+
+
+def locked_root(site):
+    site.sql(site.primary, "ALTER USER root ACCOUNT LOCK")
+    site.synchronize()
+    site.by_hand["Unlock the account"] = lambda: (
+        site.sql(site.primary, "ALTER USER root ACCOUNT UNLOCK"),
+        site.synchronize(),
+    )
+
+
+def writable_secondary(site):
+    site.sql(site.third, "SET GLOBAL read_only = OFF")
+    site.by_hand["super_read_only = ON"] = lambda: site.sql(site.third, "SET GLOBAL super_read_only = ON")
+
+
+def failed_applier(site):
+    unlogged_change(site)
+    site.sql(site.primary, COUNT)
+    wait_for(lambda: site.topology().online == 2, "the member to leave")
+    site.by_hand["Wait"] = lambda: time.sleep(20)
+
+
+def deleted_claim(site):
+    site.kube.delete("persistentvolumeclaims", f"datadir-{site.third}")

@@ -113,9 +113,6 @@ class Site:
 
     def wait_for_operator(self):
         wait_until_healthy(self.platform, self.name)
-        wait_for(
-            lambda: self.kube.cluster(self.name)["status"]["cluster"]["status"] == "ONLINE", "the operator's status"
-        )
 
     def pause_operator(self):
         """Keep the operator from acting until a repair has run, as if it had missed the event."""

@@ -89,6 +89,13 @@ def test_primary_with_a_backlog_is_awaited():
     assert steps(make_plan(survey(primary, server(B, online=PODS), server(C, online=PODS)), Request())) == ["wait"]
 
 
+def test_lock_out_of_a_stopped_group_is_announced():
+    state = survey(server(A, later_lockouts=("offline_mode",)), server(B), server(C))
+    plan = make_plan(state, Request())
+    assert "turning off offline_mode" in scope(state, plan) and "offline_mode" in describe_plan(state, plan, "", [])
+    assert advised(state, Resources())[0].reason.endswith("then turn off offline_mode.")
+
+
 def test_init_connect_is_in_the_plan_but_not_in_the_advice():
     primary = server(A, online=PODS, lockouts=("init_connect",), init_connect="CALL audit('key')")
     state = survey(primary, server(B, online=PODS), server(C, online=PODS))
