@@ -30,3 +30,9 @@ def test_diverged_backup_does_not_displace_a_good_one():
     backups = [Candidate(f"day{day}", NOW.replace(day=day), diverged=day == 3) for day in (1, 2, 3)]
     decisions = decide(backups, RetentionRules(1, 0, 0, 0), NOW)
     assert [decision.name for decision in decisions if decision.keep] == ["day3", "day2"]
+
+
+def test_backup_of_one_diverged_member_does_not_displace_that_of_another():
+    backups = [Candidate(f"day{day}", NOW.replace(day=day), diverged=True, pod=f"shop-{day % 2}") for day in (1, 2, 3)]
+    decisions = decide(backups, RetentionRules(1, 0, 0, 0), NOW)
+    assert [decision.name for decision in decisions if decision.keep] == ["day3", "day2"]
