@@ -54,7 +54,7 @@ INCIDENTS = {
     "locked-root": ("plain", [f.locked_root], "root Secret", []),
     "writable-secondary": ("plain", [f.writable_secondary], "writers", []),
     "deleted-claim": ("plain", [f.deleted_claim], "deleted claim", [REBUILD]),
-    "failed-applier": ("plain", [f.failed_applier], "", [REBUILD]),
+    "failed-applier": ("plain", [f.failed_applier], "divergence", [REBUILD]),
     "full-volume+deleted-binlog": ("small", [f.binlogs, f.deleted_binlog, f.full_volume], "disk", [PURGE]),
     "full-volume+comparison": ("small", [f.binlogs, f.comparison, f.full_volume], "disk", [PURGE]),
     "full-volume+rollback": ("small", [f.unfinished_rollback, f.full_volume], "disk", [RESIZE]),
@@ -107,5 +107,5 @@ def test_first_advice_ends_the_incident(sites, name):
     print(f"incident {name}: {len(runs)} runs: {', '.join(steps)}", flush=True)
     submitted = [entry.get("runbook") for entry in followed if "discard-old" not in entry.get("parameters", ())]
     assert [each for each in submitted if each in {*cures, REBUILD}] == cures
-    assert not site.by_hand.keys() - {"Wait"} or "by hand" in steps
+    assert not site.by_hand or "by hand" in steps
     assert not cause or runs[0].outputs["summary"].startswith(f"{site.name}: {cause}:")

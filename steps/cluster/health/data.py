@@ -36,7 +36,7 @@ def judge_replication(facts: Facts) -> list[Finding]:
             )
         )
     if facts.errant is None:
-        findings.append(unknown("errant transactions", "there is no primary, or it is not responding"))
+        findings.append(unknown("errant transactions", "there is no primary, or it is blocked or not responding"))
     elif not facts.errant:
         findings.append(Finding("errant transactions", OK, "none"))
     return findings

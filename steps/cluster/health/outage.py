@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.pods import abandoning_finalizers, conditions, is_ready, is_terminating, name_of
+from steps.clients.kube.pods import abandoning_finalizers, conditions, has_condition, is_ready, is_terminating, name_of
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
 from steps.cluster.spec.innodbcluster import pod_name
@@ -123,15 +123,18 @@ def why_absent(pod: Object, now: datetime, cause: str = "") -> str:
     return _why_cut_off(pod) or _why_stopped(pod, now, cause)
 
 
+def is_on_lost_node(pod: Object) -> bool:
+    # If a node stops reporting, Kubernetes changes the condition Ready of its pods and leaves the others as they were.
+    others = {condition["status"] for kind, condition in conditions(pod).items() if kind != "Ready"}
+    return has_condition(pod, "ContainersReady") and not has_condition(pod, "Ready") and others == {"True"}
+
+
 def _why_cut_off(pod: Object) -> str:
     """Describe a server that does not respond but might still be running. Return "" for any other server."""
-    name, by_type = name_of(pod), conditions(pod)
-    others = [condition["status"] for kind, condition in by_type.items() if kind != "Ready"]
-    containers_are_ready = lookup(by_type, "ContainersReady", "status") == "True"
-    # If a node stops reporting, Kubernetes changes the condition Ready of its pods and leaves the others as they were.
-    if containers_are_ready and lookup(by_type, "Ready", "status") != "True" and set(others) == {"True"}:
+    name = name_of(pod)
+    if is_on_lost_node(pod):
         return f"{name} is on the node {lookup(pod, 'spec', 'nodeName')}, which is unreachable"
-    if containers_are_ready and not is_terminating(pod):
+    if has_condition(pod, "ContainersReady") and not is_terminating(pod):
         return f"{name} is running but does not respond, so it hangs or is cut off from the network"
     return ""
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import abandoning_finalizers, is_ready, name_of, release_command
 from steps.clients.mysql.connection import (
@@ -19,6 +17,7 @@ from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.health.facts import Facts, OpenRestore, Queues, Route, several_primaries
 from steps.cluster.health.read_outage import is_stuck_alone, read_outage
+from steps.cluster.join_guard import LAST_CERTIFIED_SQL
 from steps.cluster.topology import QUEUES_SQL, Topology, executed_gtids, server_addresses
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import StepError
@@ -56,7 +55,7 @@ def read_facts(kube: Kube, cluster: str, *, timeout: float = 5.0) -> Facts:
 
 
 def read_facts_of_snapshot(
-    kube: Kube, snapshot: ClusterSnapshot, credentials: Credentials, *, timeout: float = 5.0
+    kube: Kube, snapshot: ClusterSnapshot, credentials: Credentials, *, timeout: float = 5.0, with_errant: bool = True
 ) -> Facts:
     """Read a cluster's `Facts`, starting from an existing snapshot. Anything that cannot be read is omitted."""
     cluster = snapshot.cluster.name
@@ -73,8 +72,8 @@ def read_facts_of_snapshot(
         else:
             writes = read_route(address, ROUTER_RW_PORT, credentials, timeout)
             reads = read_route(address, ROUTER_RO_PORT, credentials, timeout)
-    addresses = server_addresses(snapshot.servers)
-    queues, keyless, errant = _read_from_members(snapshot.topology, addresses, credentials, timeout)
+    queues, keyless = _read_from_primary(snapshot.topology, credentials, timeout)
+    errant = read_errant(snapshot, credentials, timeout) if with_errant else None
     ready = {name_of(pod): str(pod["status"].get("podIP") or "") for pod in snapshot.routers if is_ready(pod)}
     restores = _restores(snapshot.topology, credentials, timeout)
     return Facts(
@@ -114,31 +113,37 @@ def read_route(host: str, port: int, credentials: Credentials, timeout: float) -
 
 
 def read_errant(snapshot: ClusterSnapshot, credentials: Credentials, timeout: float = 5.0) -> dict[str, str] | None:
-    """Return `Facts.errant`."""
-    return _read_from_members(snapshot.topology, server_addresses(snapshot.servers), credentials, timeout)[2]
-
-
-def _read_from_members(
-    topology: Topology, addresses: Mapping[str, str], credentials: Credentials, timeout: float
-) -> tuple[dict[str, Queues], list[str] | None, dict[str, str] | None]:
-    """Return the replication queues, tables without a primary key and errant transactions, read from the primary."""
-    primary = topology.primary or next(iter(several_primaries(topology)), None)
-    if primary is None:
-        return {}, None, None
+    """Return the transactions that the primary lacks, by pod, or None if they are unknown."""
+    topology, addresses = snapshot.topology, server_addresses(snapshot.servers)
+    if (primary := topology.primary or next(iter(several_primaries(topology)), None)) is None:
+        return None
     try:
         # Read the primary's GTID set last. Otherwise, a transaction committed between the reads would look errant.
         # Include servers outside the group, because errant transactions may be preventing them from rejoining.
         others = {pod: addresses.get(pod, "") for pod in topology.views if pod != primary.pod}
         executed = {pod: executed_gtids(ip, pod, credentials, timeout) for pod, ip in others.items() if ip}
         with session(primary.address, SERVER_PORT, credentials, what=primary.pod, timeout=timeout) as connection:
+            if beyond_primary(connection, query(connection, LAST_CERTIFIED_SQL)[0][0] or ""):
+                return None  # The primary's own commits are stalled, so sound members are ahead of it.
+            return {pod: extra for pod, gtids in executed.items() if (extra := beyond_primary(connection, gtids))}
+    except StepError:
+        return None
+
+
+def _read_from_primary(
+    topology: Topology, credentials: Credentials, timeout: float
+) -> tuple[dict[str, Queues], list[str] | None]:
+    """Return the replication queues and the tables without a primary key."""
+    if (primary := topology.primary or next(iter(several_primaries(topology)), None)) is None:
+        return {}, None
+    try:
+        with session(primary.address, SERVER_PORT, credentials, what=primary.pod, timeout=timeout) as connection:
             pods = {member.id: member.pod for member in topology.members}
             rows = query(connection, QUEUES_SQL)
             queues = {pods.get(str(row[0]), str(row[0])): Queues(int(row[1] or 0), int(row[2] or 0)) for row in rows}
-            keyless = [str(row[0]) for row in query(connection, KEYLESS_SQL)]
-            errant = {pod: beyond_primary(connection, gtids) for pod, gtids in executed.items()}
+            return queues, [str(row[0]) for row in query(connection, KEYLESS_SQL)]
     except StepError:
-        return {}, None, None
-    return queues, keyless, {pod: gtids for pod, gtids in errant.items() if gtids}
+        return {}, None
 
 
 def _restores(topology: Topology, credentials: Credentials, timeout: float) -> list[OpenRestore]:

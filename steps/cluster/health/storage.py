@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, unknown
-from steps.core.advice import Advice, submit
+from steps.cluster.resource import Cluster
+from steps.core.advice import Advice, Risk, submit
 
 DISK_HIGH, DISK_FULL = 0.80, 0.92
 """Warning and critical thresholds for the fraction of a disk in use."""
@@ -77,6 +78,19 @@ def resize_advice(cluster: str, reason: str, used_bytes: int, current_bytes: int
     return submit("resize-storage", reason, cluster=cluster, storage=f"{size}Gi")
 
 
+def new_volume_advice(cluster: Cluster, pods: list[str], primary: str, reason: str) -> list[Advice]:
+    """Return the next runs that give `pods` new volumes."""
+    name = cluster.name
+    if pods and cluster.server_count < 3:
+        return [submit("scale-cluster", f"{reason} That needs three servers.", cluster=name, servers=3)]
+    if pods == [primary]:
+        return [submit("switch-primary", f"{reason} It is the primary.", Risk.DOWNTIME, cluster=name)]
+    reason += " Rows that only the rebuilt member has are lost."
+    return [
+        submit("rebuild-member", reason, Risk.DATA_LOSS, cluster=name, member=pod) for pod in pods if pod != primary
+    ]
+
+
 def resize_command(cluster: str, used_bytes: int, current_bytes: int = 0) -> str:
     return resize_advice(cluster, "", used_bytes, current_bytes).command("").removesuffix(" --wait")
 
@@ -110,8 +124,7 @@ def judge_storage(volumes: Sequence[Volume]) -> list[Finding]:
                     CRITICAL,
                     f"{volume.pod}: claim {volume.claim} is marked for deletion",
                     "the member loses its data as soon as its pod is deleted or evicted",
-                    f"run rebuild-member with member={volume.pod}; if it is the primary, run switch-primary first, "
-                    "and if it is the only server, scale-cluster",
+                    f"rebuild {volume.pod}",
                 )
             )
         if volume.disk_used is None:

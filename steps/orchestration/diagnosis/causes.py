@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
+from steps.backups.status.divergence import rebuild_advice
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
 from steps.cluster.login import WRONG_PASSWORD, Login
 from steps.cluster.operator.accounts import sql_command
@@ -75,6 +78,14 @@ def clones(survey: Survey, namespace: str) -> list[Finding]:
         advice = then_check("Wait until it has restarted and joined", f"{seen}.", survey.cluster, namespace)
         findings.append(Finding("clone", WARNING, seen, "an interruption starts the copy again", advice=[advice]))
     return findings
+
+
+def conflict(cluster: str, pod: str) -> Finding:
+    """Report a server that cannot apply a transaction. The operator's exit action leaves no time for its backup."""
+    seen = f"{pod} cannot apply the group's transactions, because its rows differ"
+    rebuild = rebuild_advice(cluster, pod, "unreachable")
+    reason = f"{seen}. {rebuild.reason} It keeps shutting down, so only a snapshot of its volume can save them."
+    return Finding("divergence", CRITICAL, seen, "it cannot rejoin", advice=[replace(rebuild, reason=reason)])
 
 
 def broken_channels(survey: Survey) -> list[Finding]:

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 from steps.backups.status.divergence import diverged_findings
 from steps.cluster.client import Kube
 from steps.cluster.divergence import MemberComparison, compare_members
-from steps.cluster.health.facts import Facts
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, advice_of
 from steps.cluster.health.members import judge_saturation
 from steps.cluster.health.read_facts import read_errant
+from steps.cluster.health.storage import new_volume_advice
 from steps.cluster.login import Login, find_login
 from steps.cluster.repair.plan import Request, make_plan
 from steps.cluster.repair.survey import Surveyor
@@ -20,8 +20,10 @@ from steps.core.advice import Advice
 from steps.orchestration.diagnosis import causes, group
 from steps.orchestration.diagnosis.resources import read_resources
 
-_CONSEQUENCES = ("quorum", "primary", "members", "pods", "writes", "reads", "routers", "operator", "servers")
-_DIVERGENCE = ("divergence", "errant transactions")
+_CONSEQUENCES = (
+    *("quorum", "primary", "members", "pods", "writes", "reads", "routers", "operator", "servers"),
+    *("divergence", "errant transactions", "deleted claim"),
+)
 """The checks whose advice is that of the diagnosis."""
 _STALE = ("operator", "role labels")
 """The checks of values that the operator updates only at its next event. They need no action."""
@@ -29,17 +31,22 @@ _STALE = ("operator", "role labels")
 
 @dataclass(frozen=True)
 class Diagnosis:
-    """The causes that were found, and the ways to remove the first one, best first."""
+    """The causes that were found, and the ways to remove the first one, best first.
+
+    `errant` and `comparison` are not read while a cause may block the queries, or make a sound member look ahead.
+    """
 
     causes: Sequence[Finding] = ()
     advice: Sequence[Advice] = ()
+    errant: Mapping[str, str] | None = None
+    comparison: MemberComparison = field(default_factory=MemberComparison)
 
     def explain(self, findings: Sequence[Finding]) -> list[Finding]:
         """Put the causes before other findings, and replace the advice of those that are only consequences."""
         result = list(self.causes)
         explained = {(each.check, level) for each in self.causes for level in (each.severity, OK)}
         for each in findings:
-            if self.advice and each.check in _CONSEQUENCES + _DIVERGENCE and each.run:
+            if self.advice and each.check in _CONSEQUENCES and each.run:
                 each = replace(each, run="", advice=self.advice)
             if (each.check, each.severity) not in explained:
                 result.append(each)
@@ -56,14 +63,8 @@ def diagnose_cluster(kube: Kube, cluster: str) -> Diagnosis:
     return diagnose(kube, read_cluster(kube, cluster, login.credentials), login)
 
 
-def diagnose(
-    kube: Kube,
-    snapshot: ClusterSnapshot,
-    login: Login,
-    facts: Facts | None = None,
-    comparison: MemberComparison | None = None,
-) -> Diagnosis:
-    """Diagnose a cluster as far as the step's permissions allow. Pass `facts` and `comparison` if they were read."""
+def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float = 5.0) -> Diagnosis:
+    """Diagnose a cluster as far as the step's permissions allow."""
     cluster, credentials, namespace = snapshot.cluster, login.credentials, kube.namespace
     survey = Surveyor(kube, cluster.name, credentials).survey()
     resources = read_resources(kube, cluster, credentials, survey)
@@ -75,10 +76,14 @@ def diagnose(
         *causes.blocked_primary(survey, namespace),
     ]
     lockouts, clones, diverged = causes.lockouts(survey, cluster), causes.clones(survey, namespace), []
+    errant, comparison = None, MemberComparison(skipped=["all members, because of the incident"])
     if snapshot.topology.quorum and not obstacles:
-        errant = facts.errant if facts else read_errant(snapshot, credentials)
-        comparison = comparison or compare_members(snapshot.topology, credentials)
-        diverged = diverged_findings(kube, snapshot, credentials, errant or {}, comparison)
+        errant, comparison = (
+            read_errant(snapshot, credentials, timeout),
+            compare_members(snapshot.topology, credentials),
+        )
+        diverged = [causes.conflict(cluster.name, pod) for pod in resources.conflicting]
+        diverged = diverged or diverged_findings(kube, snapshot, credentials, errant or {}, comparison)
     plan = make_plan(survey, Request())
     to_rebuild = {each.parameters.get("member") for each in advice_of(cluster.name, diverged)}
     if plan.is_running:
@@ -91,6 +96,8 @@ def diagnose(
         advice_of(cluster.name, clones),
         advice_of(cluster.name, diverged),
         group.outsider_advice(survey, plan, resources, namespace),
+        new_volume_advice(cluster, resources.deleted_claims, plan.source, "A deleted claim needs a rebuild."),
     )
     found = [*obstacles, *lockouts, *(secret if login.is_operator else []), *clones, *diverged]
-    return Diagnosis([*found, *resources.warnings, *causes.broken_channels(survey)], next(filter(None, stages), []))
+    found += [*resources.warnings, *causes.broken_channels(survey)]
+    return Diagnosis(found, next(filter(None, stages), []), errant, comparison)

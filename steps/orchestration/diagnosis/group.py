@@ -16,7 +16,7 @@ from steps.orchestration.diagnosis.resources import Resources
 
 
 def is_futile(action: Action, to_rebuild: Container[str | None]) -> bool:
-    return action.kind is Kind.REJOIN and action.pod in to_rebuild
+    return action.kind in (Kind.REJOIN, Kind.WAIT) and action.pod in to_rebuild
 
 
 def repair_advice(survey: Survey, request: Request, plan: Plan, resources: Resources, namespace: str) -> list[Advice]:

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import math
+import re
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
-from steps.clients.kube.pods import name_of
+from steps.clients.kube.pods import has_condition, name_of
 from steps.clients.kube.quantities import amount
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
-from steps.cluster.health.outage import DAMAGED, DISK_FULL, why_absent
+from steps.cluster.health.outage import DAMAGED, DISK_FULL, is_on_lost_node, why_absent
 from steps.cluster.health.read_kube import read_volumes
 from steps.cluster.health.servers import Server
 from steps.cluster.health.storage import DISK_IMPACT, resize_advice
@@ -35,6 +36,8 @@ FREE_BYTES = 4 * 2**20
 RECENT = timedelta(hours=1)
 """Time for which an OOM kill is reported after the server has started again."""
 LOG_LINES = 200
+_CONFLICT = re.compile(r"for channel 'group_replication_.* Error_code: (MY-00)?10[36]2\b")
+"""A replicated row is missing, or is a duplicate."""
 
 
 @dataclass
@@ -45,24 +48,32 @@ class Resources:
         exhausted: The servers that lack space or memory. A repair of the group cannot help them.
         absent: Why a server that does not respond needs help. One that is still starting is not included.
         damaged: The servers whose log shows that InnoDB cannot read its files.
-        unexplained: The servers that have exited, and whose log this step may not read.
+        conflicting: The servers that shut down whenever they join, because they cannot apply a transaction.
+        deleted_claims: The servers whose claim is marked for deletion.
+        unexplained: The servers that have exited, and whose log or claim this step may not read.
     """
 
     exhausted: dict[str, Finding] = field(default_factory=dict)
     warnings: list[Finding] = field(default_factory=list)
     absent: dict[str, str] = field(default_factory=dict)
     damaged: set[str] = field(default_factory=set)
+    conflicting: list[str] = field(default_factory=list)
+    deleted_claims: list[str] = field(default_factory=list)
     unexplained: set[str] = field(default_factory=set)
 
 
 def read_resources(kube: Kube, cluster: Cluster, credentials: Credentials, survey: Survey) -> Resources:
     found, now, pods = Resources(), datetime.now(UTC), kube.servers(cluster.name)
     servers = [Server(pod, now, settings={"datadir": status.datadir}) for pod, status in survey.servers.items()]
+    # A full volume can block the survey's queries, so df also runs where they got no response.
+    silent = [pod for pod in pods if name_of(pod) in survey.absent and has_condition(pod, "ContainersReady")]
+    servers += [Server(name_of(pod), now) for pod in silent if not is_on_lost_node(pod)]
     volumes = read_volumes(kube, pods, servers)
     if full := [each for each in volumes if each.disk_bytes and each.disk_bytes - each.used_bytes < FREE_BYTES]:
         for each in with_remedies(kube, with_declared(kube, cluster), credentials, full):
             seen = f"the volume of {each.pod} is full"
             found.exhausted[each.pod] = Finding("disk", CRITICAL, seen, DISK_IMPACT, advice=each.advice)
+    found.deleted_claims = [each.pod for each in volumes if each.claim_deleted]
     found.absent |= {name: f"the pod {name} does not exist" for name, pod in survey.pods.items() if not pod.uid}
     for pod, volume in zip(pods, volumes, strict=True):
         name, status = name_of(pod), survey.servers.get(name_of(pod))
@@ -75,13 +86,20 @@ def read_resources(kube: Kube, cluster: Cluster, credentials: Credentials, surve
                 found.warnings.append(_out_of_memory(cluster, pod, WARNING))
             else:
                 found.exhausted[name] = _out_of_memory(cluster, pod, CRITICAL)
+        is_outside = not (status and status.state == "ONLINE") and not is_on_lost_node(pod)
+        errors = _errors(kube, name, previous=not exited) if is_outside and ended and is_recent else []
+        current = _errors(kube, name, previous=False) if is_outside and container else []
+        if any(map(_CONFLICT.search, [*(errors or ()), *(current or ())])):
+            found.conflicting.append(name)
         if status:
             if status.waits_for_space and not volume.disk_bytes:
                 seen = f"a commit on {name} waits for disk space"
                 advice = [check_cluster(cluster.name, f"The volume of {name} is full. The check finds what frees it.")]
                 found.exhausted[name] = Finding("disk", CRITICAL, seen, DISK_IMPACT, advice=advice)
             continue
-        errors = _errors(kube, name, found, previous=not exited) if ended.get("exitCode") and is_recent else []
+        if errors is None or (errors and not volume.claimed_bytes):
+            found.unexplained.add(name)
+        errors = errors if errors and ended.get("exitCode") and name not in found.unexplained else []
         is_damaged = any(map(DAMAGED.search, errors))
         if reason := why_absent(pod, now, "InnoDB cannot read its data files" if is_damaged else ""):
             found.absent[name] = reason
@@ -100,14 +118,12 @@ def read_resources(kube: Kube, cluster: Cluster, credentials: Credentials, surve
     return found
 
 
-def _errors(kube: Kube, pod: str, found: Resources, *, previous: bool) -> list[str]:
-    """Return the errors and warnings that a server logged before it exited."""
+def _errors(kube: Kube, pod: str, *, previous: bool) -> list[str] | None:
+    """Return the errors and InnoDB's messages at the end of a server's log, or None if the step may not read it."""
     try:
         text = kube.log(pod, CONTAINER, lines=LOG_LINES, previous=previous)
     except StepError as error:
-        if isinstance(error, Forbidden):
-            found.unexplained.add(pod)
-        return []
+        return None if isinstance(error, Forbidden) else []
     return [line for line in text.splitlines() if "[ERROR]" in line or "[InnoDB]" in line]
 
 

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from steps.backups.catalog.listing import Catalog
 from steps.backups.status.backups import backup_status
 from steps.backups.status.binlog_checks import read_archiving
 from steps.backups.status.max_age import read_backup_limit
 from steps.cluster.client import Kube
-from steps.cluster.divergence import compare_members
 from steps.cluster.health.accounts import check_accounts
 from steps.cluster.health.declared import judge_declaration, suggest_protection
 from steps.cluster.health.finding import Finding, health
@@ -68,11 +67,11 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
     config, config_error = read_config(kube, cluster)
     declarations = read_declarations(kube)
     resource = declarations.apply(snapshot.cluster)
-    facts = read_facts_of_snapshot(kube, snapshot, credentials, timeout=timeout)
-    comparison = compare_members(snapshot.topology, credentials)
+    facts = read_facts_of_snapshot(kube, snapshot, credentials, timeout=timeout, with_errant=False)
+    diagnosis = diagnose(kube, snapshot, login, timeout)
     return Inspection(
-        facts=facts,
-        diagnosis=diagnose(kube, snapshot, login, facts, comparison),
+        facts=replace(facts, errant=diagnosis.errant),
+        diagnosis=diagnosis,
         servers=servers,
         placement=read_placement(kube, snapshot.cluster, snapshot.servers, snapshot.routers),
         volumes=with_remedies(kube, resource, credentials, read_volumes(kube, snapshot.servers, servers)),
@@ -81,7 +80,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         config_error=config_error,
         protection=backup_status(resource, backups, read_backup_limit(kube)),
         archiving=read_archiving(resource, backups),
-        comparison=comparison,
+        comparison=diagnosis.comparison,
         declaration=[*judge_declaration(declarations, snapshot.cluster), *suggest_protection(resource)],
         accounts=check_accounts(kube, snapshot.topology, credentials, timeout),
     )

@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 
 from steps.clients.kube.pods import is_terminating
 from steps.cluster.client import Kube
+from steps.cluster.health.storage import new_volume_advice
 from steps.cluster.operator.data_volumes import size_in_spec
 from steps.cluster.resource import Cluster
 from steps.cluster.topology import read_topology
-from steps.core import advice
-from steps.core.advice import Advice, Risk
+from steps.core.advice import Advice
 from steps.core.errors import Refused, StepError
 from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 from steps.runbooks.resize_storage import stateful_set
@@ -155,15 +155,8 @@ def _plan_template(kube: Kube, plan: Plan) -> list[str]:
 
 def replacement_advice(kube: Kube, cluster: Cluster, pods: list[str]) -> list[Advice]:
     """Return the next runs that give `pods` new volumes from the claim template."""
-    name = cluster.name
     reason = f"A volume that does not grow needs a rebuild of its member ({', '.join(pods)})."
-    if pods and cluster.server_count < 3:
-        return [advice.submit("scale-cluster", f"{reason} That needs three servers.", cluster=name, servers=3)]
     primary = None
     with suppress(StepError):
-        primary = read_topology(kube, name).primary if pods else None
-    if primary and pods == [primary.pod]:
-        return [advice.submit("switch-primary", f"{reason} It is the primary.", Risk.DOWNTIME, cluster=name)]
-    reason += " Rows that only the rebuilt member has are lost."
-    others = [pod for pod in pods if not primary or pod != primary.pod]
-    return [advice.submit("rebuild-member", reason, Risk.DATA_LOSS, cluster=name, member=pod) for pod in others]
+        primary = read_topology(kube, cluster.name).primary if pods else None
+    return new_volume_advice(cluster, pods, primary.pod if primary else "", reason)

@@ -3,7 +3,6 @@
 import os
 import secrets
 import signal
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 from steps.clients.mysql.connection import query
@@ -217,7 +216,6 @@ def failed_applier(site):
     unlogged_change(site)
     site.sql(site.primary, COUNT)
     wait_for(lambda: site.topology().online == 2, "the member to leave")
-    site.by_hand["Wait"] = lambda: time.sleep(20)
 
 
 def deleted_claim(site):
