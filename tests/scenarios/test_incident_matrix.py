@@ -24,7 +24,7 @@ READ_ONLY = f.locked_out("GLOBAL read_only = ON")
 CLUSTERS = {"small": {}, "small-one": {"servers": 1}, "tight": {"memory": MEMORY}}
 CLUSTERS["tight-one"] = {"memory": MEMORY, "servers": 1}
 
-# The kind of cluster, the faults, the check that must be the first critical finding, and the runbooks that must run.
+# The kind of cluster, the faults, the check that must be the first finding, and the runbooks that must run.
 INCIDENTS = {
     "read-only": ("plain", [READ_ONLY], "lock-out", [REPAIR]),
     "super-read-only": ("plain", [f.locked_out("GLOBAL super_read_only = ON")], "lock-out", [REPAIR]),
@@ -53,7 +53,10 @@ INCIDENTS = {
     "router-password": ("plain", [f.changed_router_password], "Router Secret", [ROTATE]),
     "locked-root": ("plain", [f.locked_root], "root Secret", []),
     "writable-secondary": ("plain", [f.writable_secondary], "writers", []),
-    "deleted-claim": ("plain", [f.deleted_claim], "deleted claim", [REBUILD]),
+    "deleted-claim": ("plain", [f.deleted_claim], "deleted claim", ["switch-primary", REBUILD]),
+    "stale-lock": ("plain", [f.stale_lock], "notes", ["reap-once"]),
+    "pending-setting": ("plain", [f.pending_setting], "pending settings", ["rolling-restart"]),
+    "running-clone": ("plain", [f.running_clone], "clone", []),
     "failed-applier": ("plain", [f.failed_applier], "divergence", [REBUILD]),
     "full-volume+deleted-binlog": ("small", [f.binlogs, f.deleted_binlog, f.full_volume], "disk", [PURGE]),
     "full-volume+comparison": ("small", [f.binlogs, f.comparison, f.full_volume], "disk", [PURGE]),

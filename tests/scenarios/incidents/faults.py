@@ -4,13 +4,20 @@ import os
 import secrets
 import signal
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
+from steps.backups.physical.seeding import recipient
 from steps.clients.mysql.connection import query
 from steps.cluster.credentials import root_credentials
+from steps.cluster.locks.hold import acquire_lock
+from steps.cluster.locks.record import ClusterLock
 from steps.cluster.policy.declaration import JOIN_GUARD
+from steps.core.errors import StepError
+from steps.core.threads import start_daemon
 from tests.help.local.damage import crash, server_files
 from tests.help.waiting import eventually
 from tests.scenarios import resource_faults as resources
+from tests.scenarios.cluster_health import lock_of
 from tests.scenarios.platform_run import wait_for
 
 STOP = "STOP GROUP_REPLICATION"
@@ -219,4 +226,41 @@ def failed_applier(site):
 
 
 def deleted_claim(site):
-    site.kube.delete("persistentvolumeclaims", f"datadir-{site.third}")
+    site.kube.delete("persistentvolumeclaims", f"datadir-{site.primary}")
+
+
+def stale_lock(site):
+    suspended = site.kube.get("cronworkflows", "reap")["spec"].get("suspend")
+    site.kube.patch("cronworkflows", "reap", {"spec": {"suspend": True}})
+    site.stack.callback(site.kube.patch, "cronworkflows", "reap", {"spec": {"suspend": suspended}})
+    acquire_lock(site.kube, site.name, ClusterLock("deleted-run", "switch-primary", "2026-01-01T00:00:00+00:00"))
+    yield
+    assert not lock_of(site.platform, site.name)
+
+
+def pending_setting(site):
+    for pod in site.pods:
+        site.sql(pod, "SET PERSIST_ONLY ft_min_word_len = 3")
+    yield
+    assert [site.sql(pod, "SELECT @@ft_min_word_len") for pod in site.pods] == [[(3,)]] * 3
+
+
+def running_clone(site):
+    def clone():
+        with suppress(StepError), site.session(site.third) as connection:
+            recipient.clone_from(connection, site.topology().primary.address, 3306, site.admin)
+
+    def finish():
+        site.sql(site.third, "SET GLOBAL clone_max_data_bandwidth = 0")
+        cloning.result(180)
+        site.paused.close()
+        site.wait_for_operator()
+
+    member_left(site)
+    site.sql(site.third, "SET GLOBAL clone_max_data_bandwidth = 1")
+    cloning = start_daemon(clone)
+    wait_for(
+        lambda: site.sql(site.third, "SELECT 1 FROM performance_schema.threads WHERE processlist_info LIKE 'CLONE%'"),
+        "the clone",
+    )
+    site.by_hand["until it has restarted and joined"] = finish

@@ -223,7 +223,7 @@ def test_cleanup_between_the_deletions_keeps_the_pod_and_a_new_run_finishes(kube
     assert deleted(kube) == [CLAIM] and not is_locked(kube) and "rebuild-unfinished" in capsys.readouterr().err
     if cleanup == "reap":
         (finding,) = (f for f in examine(kube, "demo", "no bucket", timeout=20).findings if f.check == "deleted claim")
-        assert f"rebuild-member with member={POD}" in str(finding)
+        assert f"-p cluster=demo -p member={POD} --wait" in finding.run
     with pytest.raises(TimedOut):
         rebuild(preflight())
     assert deleted(kube) == [CLAIM, POD]
