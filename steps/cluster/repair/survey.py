@@ -64,7 +64,7 @@ _LOCK_HOLDERS = (
     " WHERE lock_status = 'PENDING' AND owner_thread_id IN"
     " (SELECT thread_id FROM performance_schema.replication_applier_status_by_worker)))"
 )
-_CLONING = "SELECT 1 FROM performance_schema.threads WHERE processlist_info LIKE 'CLONE INSTANCE%'"
+_CLONING = "SELECT 1 FROM performance_schema.clone_status WHERE state = 'In Progress'"
 _CHANNEL_ERRORS = " UNION ".join(
     f"SELECT channel_name, last_error_number FROM performance_schema.replication_{table} WHERE last_error_number"
     for table in ("connection_status", "applier_status_by_coordinator", "applier_status_by_worker")
@@ -217,7 +217,7 @@ def read_status(connection: Connection, pods: Collection[str], write: Callable[[
         datadir=variables["datadir"],
         waits_for_space=waits_for_space,
         init_connect=variables["init_connect"],
-        is_cloning=bool(query(connection, _CLONING)),
+        is_cloning=bool(query_metadata(connection, _CLONING)),
         channel_errors={name: number for name, number in errors if name in own_channels},
     )
     # MySQL Shell fences the clusters of a ClusterSet with the same variables.

@@ -116,6 +116,8 @@ def write_reports(
         click.echo(text)
     problems = [(cluster.name, finding) for cluster in examined for finding in cluster.of(CRITICAL, WARNING)]
     problems += missing
+    causes = {finding.check for cluster in examined for finding in cluster.inspection.diagnosis.causes}
+    problems.sort(key=lambda pair: (pair[1].check not in causes, pair[1].severity != CRITICAL))
     worst = health([finding for _, finding in problems])
     outputs = CheckClusterOutputs(
         health=worst,

@@ -259,8 +259,6 @@ def running_clone(site):
     member_left(site)
     site.sql(site.third, "SET GLOBAL clone_max_data_bandwidth = 1")
     cloning = start_daemon(clone)
-    wait_for(
-        lambda: site.sql(site.third, "SELECT 1 FROM performance_schema.threads WHERE processlist_info LIKE 'CLONE%'"),
-        "the clone",
-    )
+    copying = "SELECT 1 FROM performance_schema.clone_progress WHERE stage = 'FILE COPY' AND state = 'In Progress'"
+    wait_for(lambda: site.sql(site.third, copying), "the clone", 60)
     site.by_hand["until it has restarted and joined"] = finish
