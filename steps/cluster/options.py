@@ -105,7 +105,7 @@ def resubmit(runbook: str, options: object, reason: str, risk: Risk = Risk.NONE,
     """Return the advice to make a real run with the same options, except for `changes`."""
     defaults = {each.name.replace("-", "_"): each.default for step in steps_of(runbook) for each in step.parameters}
     values = vars(options) | {"namespace": None, "workflow": None} | changes
-    values = {name: value for name, value in values.items() if as_text(value) != defaults.get(name)}
+    values = {name: value for name, value in values.items() if name in changes or as_text(value) != defaults.get(name)}
     values["dry_run"] = changes.get("dry_run", False)
     needs_pause = values.pop("sync_paused", False)
     run = submit(runbook, reason, risk, **values)

@@ -163,7 +163,7 @@ def lines(advice: Iterable[Advice], namespace: str) -> list[str]:
     for number, each in enumerate(advice, start=1):
         result += wrapped(each.explanation, f"{number:>3}. ", indent=5)
         if each.runbook:
-            result.append(f"     {each.command(namespace, wrap=True)}")
+            result += f"     {each.command(namespace, wrap=True)}".split("\n")
         else:
             # Further lines of a manual action are commands, which must stay in one piece to be copied.
             text, *commands = each.manual.splitlines() or [""]

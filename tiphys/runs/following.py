@@ -271,7 +271,7 @@ def summary(workflow: Object, *, leave_out: Sequence[str] = ()) -> list[Text]:
     entries = next_of(workflow)
     if entries or outputs_of(workflow).get(advice.NEXT) == "[]":
         hidden += (advice.NEXT,)
-    steps = advice.lines(entries, workflow["metadata"].get("namespace", ""))
+    steps = advice.lines(entries, workflow["metadata"].get("namespace", "")) if entries else []
     outputs = {name: value for name, value in outputs_of(workflow).items() if value and name not in hidden}
     if "report" in outputs:
         # Label the `report` output as an S3 key, so that users do not mistake it for a local path.

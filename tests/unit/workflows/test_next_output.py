@@ -26,7 +26,7 @@ def test_every_runbook_exports_next_and_no_rollback_overwrites_it():
 
 @pytest.mark.parametrize("end", [End(137), End(143, deleted=True)])
 def test_run_whose_pod_was_killed_advises_a_check(end):
-    run = play("backup", {"backup": end}).wait(600)
+    run = play("backup", {"backup": end}).wait(60).wait(60).wait(60).wait(60)
     assert run.phase in ("Failed", "Error")
     assert next_of(run.workflow) == advice.loads(outputs_of(run.workflow)["next"]) == [advice.check_cluster("demo")]
 

@@ -123,7 +123,7 @@ def test_results_are_global_outputs(name: str, results: set[str]) -> None:
         item for each in built(name)["spec"]["templates"] for item in each.get("outputs", {}).get("parameters", [])
     ]
     names = {item["globalName"] for item in outputs if "globalName" in item}
-    assert {each for each in names if not each.startswith(INTERNAL_PREFIX)} - {"approved-at"} == results
+    assert {each for each in names if not each.startswith(INTERNAL_PREFIX)} - {"approved-at"} == {*results, "next"}
 
 
 @pytest.mark.parametrize("value", ["{{workflow.name}}", "Demo", "demo; rm -rf /", "a" * 29, "demo\n", ""])

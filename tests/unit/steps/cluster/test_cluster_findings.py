@@ -123,7 +123,7 @@ def test_abandoned_pod_is_reported_with_the_command_to_release_it() -> None:
     )
     runs = [each.run for each in judge_pods(facts)]
     assert runs == [f"run: {REPAIR}; or release the pod with: kubectl patch", "run kubectl describe on that pod"]
-    assert judge_pods(replace(facts, topology=Topology("demo", 3)))[0].run == f"{REPAIR} --wait"
+    assert judge_pods(replace(facts, topology=Topology("demo", 3)))[0].run == f"run: {REPAIR}"
 
 
 def test_group_without_a_quorum_is_reported_with_its_obstacle() -> None:

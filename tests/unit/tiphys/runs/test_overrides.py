@@ -103,7 +103,7 @@ def test_steps_below_retry_nodes_are_shown_once_and_in_place():
 
 def test_a_form_below_a_retry_node_is_shown_as_suspended():
     (form,) = (row for row in rows(drill({"retryStrategy": RETRY}, "true").workflow) if row.name == "form")
-    assert form.phase == "Suspended" and "tiphys resume wf -p approve=YES|NO" in form.message
+    assert form.phase == "Suspended" and "tiphys resume wf -n tiphys -p approve=YES|NO" in form.message
 
 
 def test_succeeded_step_is_shown_as_succeeded_if_a_stop_failed_its_retry_node():
