@@ -869,6 +869,9 @@ subjects:
   # A pod's status proves that its server is stopped only if its node is Ready. Without this permission, the user of
   # repair-cluster must confirm every absent member with `fenced`.
   - kind: ServiceAccount
+    name: tiphys-incidents
+    namespace: tiphys
+  - kind: ServiceAccount
     name: tiphys-repairs
     namespace: tiphys
   - kind: ServiceAccount

@@ -14,6 +14,7 @@ from steps.cluster.locks import cluster_lock
 from steps.cluster.policy.declaration import PROTECTED
 from steps.core.errors import Refused
 from steps.core.runbook import Change, Disruption, declarations, lock_owner
+from steps.orchestration.manifest import arguments_of
 from tests.scenarios.conformance_cluster import RUN_SECONDS, STORAGE_CLASS, WORK_TABLES, Subject
 from tests.scenarios.conformance_situations import SITUATIONS, Situation
 from tests.scenarios.platform_run import older_version, wait_for
@@ -200,9 +201,8 @@ def test_dry_run_changes_nothing(case):
     assert not case.subject.locks_seen and not any(case.subject.everywhere(WORK_TABLES))
     assert not rollback_pods(done)
     if case.declaration.name != "repair-cluster":
-        requested = {"cluster": case.subject.name, **case.parameters}
         assert done.next[0]["runbook"] == case.declaration.name
-        assert done.next[0]["parameters"] == {key.replace("_", "-"): str(value) for key, value in requested.items()}
+        assert done.next[0]["parameters"] == arguments_of(done.workflow) | {"dry-run": "false"}
 
 
 @runbooks(lambda declaration: declaration.needs_approval)

@@ -37,7 +37,7 @@ def test_the_documented_runbook_analyzes_tables_and_releases_the_lock(platform, 
         finally:
             api.query(connection, "DROP SCHEMA `custom runbook`")
             platform.kube.delete("workflowtemplates", "analyze-tables")
-    assert run.outputs == {"tables": "1"}
+    assert run.outputs == {"tables": "1", "next": "[]"}
     assert cluster_lock.read(platform.kube.cluster(demo)) is None
 
 

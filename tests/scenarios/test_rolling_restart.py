@@ -59,7 +59,7 @@ def test_unregistered_primary_blocks_runbooks_until_switch_primary_repairs_it(pl
         logs = platform.logs(checked)
         assert (
             f"the primary, {unregistered}, is missing from the cluster metadata" in logs
-            and f"tiphys submit repair-cluster -p cluster={demo}" in logs
+            and f"tiphys submit repair-cluster -n tiphys -p cluster={demo}" in logs
         )
         for refused in (
             platform.run("rolling-restart", cluster=demo),

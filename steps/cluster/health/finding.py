@@ -46,7 +46,7 @@ class Finding:
 
 def _as_text(advice: Advice, namespace: str) -> str:
     action = advice.action(namespace)
-    return f"{advice.explanation} {action}" if advice.risk is Risk.DATA_LOSS else action
+    return f"{advice.explanation} {action}" if advice.manual or advice.risk is Risk.DATA_LOSS else action
 
 
 def advice_of(cluster: str, findings: Sequence[Finding]) -> list[Advice]:

@@ -43,7 +43,8 @@ def repair_advice(survey: Survey, request: Request, plan: Plan, resources: Resou
     if not request.winner and all(is_disputable for is_disputable, _ in options):
         action = "Compare the servers' data, decide which one is right, and then run the repair that starts from it."
         first.append(manual(action, f"{reason} The members' histories conflict."))
-    return [*first, *(advice for _, advice in sorted(options, key=lambda option: option[0]))]
+    cause = "".join(f"{resources.absent[pod]}. " for pod in sorted(resources.damaged))
+    return first + [replace(each, reason=cause + each.reason) for _, each in sorted(options, key=lambda pair: pair[0])]
 
 
 def _is_disputable(survey: Survey, request: Request, plan: Plan) -> bool:

@@ -15,7 +15,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
 from steps.cluster.health.outage import DAMAGED, DISK_FULL, is_on_lost_node, why_absent
-from steps.cluster.health.read_kube import read_volumes
+from steps.cluster.health.read_volumes import read_volumes
 from steps.cluster.health.servers import Server
 from steps.cluster.health.storage import DISK_IMPACT, resize_advice
 from steps.cluster.locks import cluster_lock

@@ -13,8 +13,9 @@ from steps.cluster.health.accounts import check_accounts
 from steps.cluster.health.declared import judge_declaration, suggest_protection
 from steps.cluster.health.finding import Finding, health
 from steps.cluster.health.read_facts import REGISTRATION_SECONDS, read_facts_of_snapshot
-from steps.cluster.health.read_kube import read_config, read_placement, read_volumes
+from steps.cluster.health.read_kube import read_config, read_placement
 from steps.cluster.health.read_servers import read_servers
+from steps.cluster.health.read_volumes import read_volumes
 from steps.cluster.login import find_login
 from steps.cluster.policy.declared import read_declarations
 from steps.cluster.topology import server_addresses

@@ -15,6 +15,9 @@ subjects:
     name: tiphys-clones
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount
+    name: tiphys-incidents
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
     name: tiphys-repairs
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount

@@ -74,7 +74,7 @@ def test_outputs_become_files_and_the_artifact_is_copied(tmp_path: Path) -> None
     result = run(tmp_path, *TARGET)
     assert result.returncode == 0, result.stderr
     written = {path.name: path.read_text() for path in (tmp_path / "out").iterdir()}
-    assert written == {"said-to": "demo", "loud": "true", "letter.txt": "ahoy ahoy None"}
+    assert written == {"said-to": "demo", "loud": "true", "letter.txt": "ahoy ahoy None", "next": "[]"}
 
 
 def test_empty_parameter_is_treated_as_omitted(tmp_path: Path) -> None:

@@ -11,6 +11,7 @@ from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import close, query
 from steps.cluster import ledger as ledger_table
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.verification import verify
 from steps.drills.workload.write_clients import ClientHistory, ClientRecord
@@ -28,7 +29,7 @@ class OneServer:
     """A fake API server with a single-member cluster."""
 
     def cluster(self, name: str) -> Object:
-        return {"metadata": {"name": name}, "spec": {"instances": 1, "secretName": "root"}}
+        return Cluster({"metadata": {"name": name}, "spec": {"instances": 1, "secretName": "root"}})
 
     def secret(self, name: str) -> dict[str, str]:
         return {"rootPassword": ROOT.password}

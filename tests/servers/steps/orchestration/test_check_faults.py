@@ -10,7 +10,7 @@ import json
 import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -28,6 +28,7 @@ from steps.cluster.client import Kube
 from steps.cluster.health import read_facts, servers
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, health
 from steps.cluster.locks import cluster_lock, multi_primary
+from steps.orchestration.diagnosis.diagnose import Diagnosis
 from steps.orchestration.inspection import judge
 from steps.orchestration.inspection.examine import inspect_cluster
 from tests.help.drills.journal import make_book
@@ -464,6 +465,7 @@ def test_injected_fault_is_found_by_its_own_check(world: World, fault: Fault, mo
     for checks in ("BASIC", "DEEP"):
         kept = {key: value for key, value in getattr(judge, checks).items() if key != fault.subject}
         monkeypatch.setattr(judge, checks, kept)
+    inspection = replace(inspection, diagnosis=Diagnosis())
     assert fault.check not in problems(inspection), "the fault must be missed without its check"
 
 

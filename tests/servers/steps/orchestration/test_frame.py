@@ -114,7 +114,7 @@ def test_change_is_applied_and_a_repetition_has_nothing_to_do(kube, run):
     assert run().exit_code == 0
     assert (color_of(kube), holders(kube)) == ("blue", [])
     version = kube.cluster("demo").resource_version
-    assert run().outputs == {"summary": "The cluster is blue."}
+    assert run().outputs == {"summary": "The cluster is blue.", "next": "[]"}
     assert kube.cluster("demo").resource_version == version
 
 
@@ -136,6 +136,7 @@ def test_failure_is_rolled_back(kube, run, phase):
     FAILURES[phase] = StepError("The paint ran out.")
     result = run()
     assert "The paint ran out. The old color was restored." in result.stderr
+    assert "check-cluster" in result.outputs.pop("next")
     assert result.outputs == {"summary": "The cluster is red."}
     assert holders(kube) == []
 

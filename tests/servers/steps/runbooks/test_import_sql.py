@@ -190,7 +190,7 @@ def test_unfinished_import_names_its_command_and_can_be_abandoned(group, bucket,
     key = unfinished.parameters["file"]
     pairs = ("cluster=demo", f"file={key}", "schema=`shop #é`", "invisible-key=true")
     command = ["tiphys", "submit", "import-sql", "-n", "db", *(word for pair in pairs for word in ("-p", pair))]
-    assert f"`{shlex.join(command)}`" in unfinished.advice(resource) and bucket.get(key)
+    assert f"`{shlex.join(command)} --wait`" in unfinished.advice(resource) and bucket.get(key)
     assert unfinished.record.scope.schemas == {"shop #é"} and not unfinished.partial_data
     accounts = "SELECT 1 FROM mysql.user WHERE user LIKE 'tiphys%import'"
     assert sql(accounts)

@@ -76,7 +76,11 @@ def test_team_kit_reports_a_cluster_that_is_down_and_lists_what_is_forbidden(api
     assert result.exit_code == 0, result.output
     assert [(outputs / name).read_text() for name in ("cause", "health", "primary")] == ["oom-killed", "critical", ""]
     assert account.writes == []
-    assert {path for _, path in account.denied} == {"/api/v1/nodes/node-1", "/api/v1/namespaces/mysql-operator/pods"}
+    assert {path for _, path in account.denied} == {
+        "/api/v1/nodes",
+        "/api/v1/nodes/node-1",
+        "/api/v1/namespaces/mysql-operator/pods",
+    }
     gaps = {gap["source"]: gap for gap in json.loads((outputs / "report.json").read_text())["not_collected"]}
     assert "--only-node-permissions" in gaps["Node conditions"]["remedy"]
     assert "operator-log.yaml" in gaps["Log of the operator"]["remedy"]

@@ -368,7 +368,7 @@ def lock_for_rollback(kube, pods, others_done):
 
 def test_rollback_that_waits_for_another_member_blocks_the_rebuild(kube):
     lock_for_rollback(kube, ["demo-1"], True)
-    with pytest.raises(Refused, match="rebuild-member -p cluster=demo -p member=demo-1"):
+    with pytest.raises(Refused, match="Not ONLINE: demo-1"):
         preflight()
 
 

@@ -177,7 +177,8 @@ def test_shifted_member_is_not_chosen_in_any_stage_of_the_shift(kube, group):
     assert switch().new_primary == primary(kube) == "demo-2"
 
 
-def test_member_with_different_rows_is_not_promoted(kube, group):
+def test_member_with_different_rows_is_not_promoted(kube, group, request):
+    request.addfinalizer(lambda: kube.annotate("innodbclusters", "demo", {different_rows.ANNOTATION: None}))
     servers = {member.id: member.pod == "demo-1" for member in read_topology(kube, "demo").members}
     kube.annotate("innodbclusters", "demo", {different_rows.ANNOTATION: json.dumps({"servers": servers})})
     with pytest.raises(Refused, match="demo-1 has rows that differ"):

@@ -279,10 +279,10 @@ def test_wait_for_a_failed_run_exits_with_1_and_prints_the_reason(platform: Sett
     assert done.returncode == 1
     assert done.stderr.count("exit code 20") == 1 and "bad Failed after 1m05s: measure failed" in done.stderr
     assert "measure(0)" not in done.stderr
-    assert done.stderr.endswith("bad failed; see `tiphys logs bad`\n")
+    assert done.stderr.endswith("bad failed; see `tiphys logs bad -n tiphys`\n")
     nodes.append(node("late", outputs={"artifacts": [{"name": "report", "s3": {"key": "runs/bad/report.html"}}]}))
     put_run(platform, "bad", "Failed", nodes)
-    assert "see `tiphys report bad` and `tiphys logs bad`" in call(platform, "wait", "bad").stderr
+    assert "see `tiphys report bad` and `tiphys logs bad -n tiphys`" in call(platform, "wait", "bad").stderr
 
 
 def test_wait_follows_a_run_to_its_end(platform: Settings) -> None:
@@ -307,7 +307,7 @@ def test_interrupted_wait_says_that_the_run_continues(platform: Settings) -> Non
         process.send_signal(signal.SIGINT)
         rest = process.stderr.read()
         assert process.wait(30) == 130
-    after = "Follow it with `tiphys wait left-alone`, or stop it with `tiphys stop left-alone`"
+    after = "Follow it with `tiphys wait left-alone -n tiphys`, or stop it with `tiphys stop left-alone -n tiphys`"
     assert rest == f"left-alone is still running. {after}\n"
 
 
@@ -316,7 +316,7 @@ def test_wait_fails_on_timeout_or_unknown_run(platform: Settings) -> None:
     put_run(platform, "endless", "Running", [])
     late = call(platform, "wait", "endless", "--timeout", "0.5")
     assert late.returncode == 1 and "has not ended within 0.5 s and is still Running" in late.stderr
-    assert "`tiphys wait endless`" in late.stderr and "`tiphys stop endless`" in late.stderr
+    assert "`tiphys wait endless -n tiphys`" in late.stderr and "`tiphys stop endless -n tiphys`" in late.stderr
     nothing = call(platform, "wait", "nothing-there")
     assert nothing.returncode == 1 and "no run nothing-there" in nothing.stderr and "the newest are" in nothing.stderr
 

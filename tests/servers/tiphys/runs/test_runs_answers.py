@@ -98,7 +98,7 @@ def test_run_that_starts_during_a_stop_keeps_its_exit_handler(platform: Settings
 def test_resume_validates_and_supplies_the_requested_parameters(platform: Settings, cluster_kubeconfig: str) -> None:
     put_run(platform, "asks", "Running", [node("asks", "Steps", "Running"), FORM])
     late = call(platform, "wait", "asks", "--timeout", "0.1").stderr.splitlines()
-    hint = "waits for input: tiphys resume asks -p approve=YES|NO"
+    hint = "waits for input: tiphys resume asks -n tiphys -p approve=YES|NO"
     assert late[-1].endswith(f"it {hint}") and any(line.endswith(f"form Suspended: {hint}") for line in late)
     for args, expected in (
         ([], "approve is required; add -p approve=YES|NO"),

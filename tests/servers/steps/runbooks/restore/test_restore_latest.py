@@ -123,7 +123,7 @@ def test_plain_restore_prefers_complete_backup_only_with_same_gtids(bucket, caps
 
 def test_until_latest_is_refused_for_recreated_cluster_without_backup(bucket):
     old = Shop(bucket, first=15, last=17).back_up(15)
-    advice = f"submit backup.*until={iso(day(17))}"
+    advice = f"create a backup.*until={iso(day(17))}"
     with pytest.raises(Refused, match=f"was recreated.*{advice}"):
         plan(bucket, created=day(18))
     shop = Shop(bucket, first=18)
