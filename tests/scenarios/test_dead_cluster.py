@@ -12,6 +12,7 @@ from steps.clients.kube.pods import name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.names import data_claim
+from steps.core import advice
 from tests.help.local.damage import crash
 from tests.scenarios.cluster_health import topology, wait_until_healthy
 from tests.scenarios.operator_changes import Changes, recorded
@@ -22,7 +23,7 @@ pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
 NAME = "dead"
 PODS = [f"{NAME}-{ordinal}" for ordinal in range(3)]
 SEED, DAMAGED = PODS[1], PODS[2]
-COMMAND = f"tiphys submit repair-cluster -p cluster={NAME}"
+COMMAND = f"tiphys submit repair-cluster -n tiphys -p cluster={NAME}"
 
 
 @pytest.fixture(scope="module")
@@ -46,7 +47,7 @@ def operator_log(platform: Platform) -> str:
 
 
 def assert_advice(platform: Platform, obstacle: str) -> dict[str, str]:
-    """Assert that three runbooks name the obstacle and the repair. Return the outputs of the incident report."""
+    """Assert that three runbooks advise the same repair. Return the outputs of the incident report."""
     runs = [
         platform.submit("check-cluster", cluster=NAME),
         platform.submit("incident-report", cluster=NAME, wait_seconds=0),
@@ -54,9 +55,9 @@ def assert_advice(platform: Platform, obstacle: str) -> dict[str, str]:
     ]
     check, report, rebuild = (platform.ended(run).outputs for run in runs)
     (quorum,) = [finding for finding in json.loads(check["critical-findings"]) if finding["check"] == "quorum"]
-    for text in (quorum["run"], report["advice"], rebuild["plan"]):
-        print(text)
-        assert obstacle in text and COMMAND in text and "wait for the operator" not in text.lower()
+    assert obstacle in quorum["means"] and obstacle in rebuild["plan"]
+    [command] = {advice.loads(each["next"])[0].action("tiphys") for each in (check, report, rebuild)}
+    assert command.startswith(COMMAND) and command in report["advice"]
     print(report["summary"])
     return report
 

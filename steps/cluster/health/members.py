@@ -32,7 +32,7 @@ def judge_members(facts: Facts) -> list[Finding]:
                 "quorum",
                 CRITICAL,
                 topology.summary() + (f" ({reasons})" if reasons else ""),
-                "the group has no quorum, so the cluster cannot accept writes",
+                "; ".join(["the group has no quorum, so the cluster cannot accept writes", *facts.outage.obstacles]),
                 facts.outage.advice(facts.name),
             )
         ]

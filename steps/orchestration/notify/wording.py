@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import describe, next_of
 from steps.clients.kube.workflows import supplied_parameters
-from steps.core.advice import check_cluster
+from steps.core.advice import NEXT, Advice, check_cluster, loads
 from steps.orchestration.notify.message import ATTENTION, INFORMATION, PROBLEM, RECOVERY, Message, one_line
 from steps.orchestration.notify.run import Run, valid_name
 
@@ -51,6 +51,11 @@ class Wording:
         texts: dict[str, Any] = {name: one_line(value) for name, value in (values | fields).items()}
         return Message(key, level, f"Tiphys: {title}", one_line(what), namespace=self.namespace, **texts)
 
+    def _next(self, entry: Advice, said: str = "") -> str:
+        """Format an entry of `next`. Only the reason is shortened, and it is omitted if it has been `said`."""
+        why = "" if entry.reason in said else replace(entry, reason=one_line(entry.reason, 500)).explanation
+        return f"{why} {entry.action(self.namespace)}"
+
     def _links(self, run: Run) -> dict[str, str]:
         if self.ui:
             page = f"{self.ui}/workflows/{self.namespace}/{run.name}"
@@ -71,9 +76,7 @@ class Wording:
         if valid_name(run.cluster):
             check += f" with: {check_cluster(run.cluster).command(self.namespace)}"
         if any(each.next for each in run.failures):
-            first = next_of(run.workflow, "Failed")[0]
-            why = "" if first.reason in cause else one_line(first.explanation, 500)
-            advice = f"{why} {first.action(self.namespace)}"
+            advice = self._next(next_of(run.workflow, "Failed")[0], cause)
         if run.failures and run.failures[0].step == "drill-approval" and code == 10 and not shutdown:
             outcome, advice = "was not approved", "If the run is still wanted, start it again and approve it."
         elif shutdown == "Terminate":
@@ -115,6 +118,11 @@ class Wording:
         more = f"; and {len(findings) - 5} more" if len(findings) > 5 else ""
         title = f"{len(findings)} critical finding{'s' * (len(findings) != 1)} on {cluster}"
         fields = {"cluster": cluster, "why": joined("means"), "advice": joined("run")}
+        # The text of a finding may end in the middle of its command.
+        for entry in loads(run.outputs.get(NEXT, "")):
+            if entry.reason.startswith(f"{cluster}: ") or f"-p cluster={cluster} " in entry.action(""):
+                fields["advice"] = self._next(entry)
+                break
         return self.message(run, f"critical/{cluster}", PROBLEM, title, f"{seen}{more}. {history}", **fields)
 
     def findings_ended(self, run: Run, cluster: str, checks: Sequence[str]) -> Message:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import abandoning_finalizers, is_ready, is_terminating, name_of, why_not_ready
 from steps.cluster.client import Kube
-from steps.cluster.health.read_kube import DF_SECONDS
+from steps.cluster.health.read_volumes import DF_SECONDS
 from steps.cluster.health.storage import parse_df
 from steps.cluster.operator.data_volumes import DATA_DIRECTORY
 from steps.cluster.restarts.down_members import release_stopped

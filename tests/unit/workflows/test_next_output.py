@@ -36,3 +36,10 @@ def test_terminal_and_notification_show_the_command_of_a_refusal():
     command = "tiphys submit purge-binlogs -n tiphys -p cluster=demo --wait"
     assert [line.plain.strip() for line in summary(run.workflow)] == ["Next:", "1. The volume is full.", command]
     assert Wording("tiphys", "", "").failure(Run(run.workflow)).advice == f"The volume is full. {command}"
+
+
+def test_notification_of_findings_has_the_whole_command_for_its_own_cluster():
+    rebuild = advice.submit("rebuild-member", "Long. " * 200, advice.Risk.DATA_LOSS, cluster="dem", member="dem-1")
+    run = play("check-cluster", {"check-cluster": End(0, {"next": advice.dumps([PURGE, rebuild])})})
+    message = Wording("tiphys", "", "").findings(Run(run.workflow), "dem", [{"check": "divergence", "run": "Long..."}])
+    assert message.advice.endswith(f"Risk: data loss. {rebuild.command('tiphys')}")

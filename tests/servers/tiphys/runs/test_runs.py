@@ -282,7 +282,7 @@ def test_wait_for_a_failed_run_exits_with_1_and_prints_the_reason(platform: Sett
     assert done.stderr.endswith("bad failed; see `tiphys logs bad -n tiphys`\n")
     nodes.append(node("late", outputs={"artifacts": [{"name": "report", "s3": {"key": "runs/bad/report.html"}}]}))
     put_run(platform, "bad", "Failed", nodes)
-    assert "see `tiphys report bad` and `tiphys logs bad -n tiphys`" in call(platform, "wait", "bad").stderr
+    assert "see `tiphys report bad -n tiphys` and `tiphys logs bad -n tiphys`" in call(platform, "wait", "bad").stderr
 
 
 def test_wait_follows_a_run_to_its_end(platform: Settings) -> None:
