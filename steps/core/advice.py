@@ -1,4 +1,4 @@
-"""What to do after a run, as data. Every command that Tiphys recommends is rendered from an `Advice`.
+"""The next steps after a run, as data. Recommended commands are rendered from an `Advice`.
 
 A step gives advice with :func:`offer`, or with the `advice` of its error. The list becomes the output `next`.
 """
