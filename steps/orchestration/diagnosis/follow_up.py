@@ -7,8 +7,10 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from steps.cluster import client
+from steps.cluster.policy.protection import ASKS
 from steps.core.advice import CLAIMS, Advice, Risk, check_cluster, manual
 from steps.core.log import log
+from steps.core.outputs import outputs_folder
 from steps.core.parameters import as_text
 from steps.core.runbook import Declaration, Disruption, declarations
 from steps.core.threads import start_daemon
@@ -19,6 +21,8 @@ DIAGNOSIS_SECONDS = 60
 
 def follow_up(runbook: str, values: Mapping[str, Any], *, is_refused: bool) -> list[Advice]:
     """Return the real run after a dry run, and the advice of the diagnosis after a refusal or a cure."""
+    if (outputs_folder() / ASKS).exists():
+        return []  # The step runs again after the approval.
     declaration = declarations().get(runbook)
     if values.get("dry_run") and not is_refused:
         return _contained(values, lambda kube: [_real_run(kube, runbook, declaration)])

@@ -1,0 +1,49 @@
+"""Tests of the advice of a step that gives none itself."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from steps.cluster import client
+from steps.cluster.policy.protection import ASKS
+from steps.cluster.resource import Cluster
+from steps.core.advice import submit
+from steps.orchestration.diagnosis import diagnose
+from steps.orchestration.diagnosis.follow_up import follow_up
+
+VALUES = {"namespace": "shop", "cluster": "db", "keep": "0", "dry_run": False}
+PURGE = submit("purge-binlogs", "The volume is full.", cluster="db", keep=0)
+RESIZE = submit("resize-storage", "The volume is full.", cluster="db", storage="3Gi")
+
+
+@pytest.fixture
+def advised(monkeypatch, tmp_path):
+    """The advice of the diagnosis, as a list that a test can change."""
+    entries = [PURGE, RESIZE]
+    kube = SimpleNamespace(find_cluster=lambda name: Cluster(metadata={"name": name}))
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+    monkeypatch.setattr(client, "connect", lambda namespace: kube)
+    monkeypatch.setattr(diagnose, "diagnose_cluster", lambda kube, name: diagnose.Diagnosis(advice=entries))
+    return entries
+
+
+def test_cure_never_advises_itself(advised):
+    assert follow_up("purge-binlogs", VALUES, is_refused=False) == [RESIZE]
+    advised.remove(RESIZE)
+    [entry] = follow_up("purge-binlogs", VALUES, is_refused=False)
+    assert "has not removed the cause" in entry.manual
+
+
+def test_routine_change_is_followed_by_the_diagnosis_only_if_it_is_refused(advised):
+    assert follow_up("rolling-restart", VALUES, is_refused=True) == advised
+    assert follow_up("rolling-restart", VALUES, is_refused=False) == []
+
+
+def test_step_that_asks_for_approval_gives_no_advice(advised, tmp_path):
+    (tmp_path / ASKS).write_text("true")
+    assert follow_up("purge-binlogs", VALUES, is_refused=False) == []
+
+
+def test_failed_diagnosis_does_not_fail_the_cure(advised, monkeypatch):
+    monkeypatch.setattr(diagnose, "diagnose_cluster", lambda kube, name: 1 / 0)
+    assert [each.runbook for each in follow_up("purge-binlogs", VALUES, is_refused=False)] == ["check-cluster"]
