@@ -46,6 +46,7 @@ _BACKUP_SQL = (
 
 POLL_SECONDS = 0.1
 SEARCH_SECONDS = 0.25
+LOGIN_SECONDS = 0.75
 TIMEOUT_SECONDS = 2.0
 
 
@@ -77,7 +78,7 @@ class _Guard:
                 if str(error) != reported and not self.stopped.is_set():
                     log("join-guard-interrupted", cluster=self._cluster, why=str(error))
                 reported = str(error)
-            self.stopped.wait(SEARCH_SECONDS if self._credentials else TIMEOUT_SECONDS)
+            self.stopped.wait(SEARCH_SECONDS if self._credentials else LOGIN_SECONDS)
 
     def _follow_primary(self) -> None:
         """Watch the current primary, if there is one, until it loses that role."""

@@ -16,6 +16,7 @@ from steps.clients.kube.pods import backoff_reason, is_terminating
 from steps.clients.kube.quantities import amount
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
+from steps.cluster.join_guard import guarding_joins
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.operator.resources import spec_fragment
@@ -58,7 +59,8 @@ def limited_cluster(platform: Platform, name: str, servers: int = 3, *, memory: 
         kube.create("secrets", root_secret(name, new_password()))
         kube.create("innodbclusters", manifest)
         stack.callback(kube.delete, "innodbclusters", name)
-        wait_until_healthy(platform, name, 600)
+        with guarding_joins(kube, name):  # As deploy-cluster does.
+            wait_until_healthy(platform, name, 600)
         yield name
 
 

@@ -12,6 +12,7 @@ from dataclasses import replace
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.accounts import operator_login
+from steps.cluster.restarts.soundness import unsound_members
 from steps.cluster.topology import read_topology, server_addresses
 from steps.core.errors import StepError, Temporary
 from tests.scenarios.cluster_health import wait_until_healthy
@@ -49,6 +50,7 @@ class Site:
         self.find_roles()
         self.write()
         self.synchronize()
+        assert not unsound_members(self.topology(), self.admin), "a member diverged before the incident"
         self.by_hand, self.paused = {}, ExitStack()
         with ExitStack() as self.stack, self.paused:
             yield
