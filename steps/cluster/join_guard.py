@@ -32,7 +32,8 @@ LAST_CERTIFIED_SQL = (
     " WHERE member_id = @@server_uuid"
 )
 _PRIMARY_SQL = (
-    "SELECT @@global.gtid_executed, @@global.group_replication_group_name, @@global.super_read_only"
+    "SELECT @@global.gtid_executed, @@global.group_replication_group_name, @@global.super_read_only,"
+    " GROUP_CONCAT(IF(member_state = 'RECOVERING', member_id, NULL))"
     " FROM performance_schema.replication_group_members"
     " HAVING SUM(member_id = @@server_uuid AND member_state = 'ONLINE' AND member_role = 'PRIMARY')"
     " AND 2 * SUM(member_state <> 'UNREACHABLE') > COUNT(*)"
@@ -99,16 +100,23 @@ class _Guard:
 
     def _watch(self, connection: Connection, *, has_majority: bool) -> None:
         covered = None  # The tagged transactions that an untagged one has followed.
+        protected = {""}  # The recovering members that have been seen while the last transaction was untagged.
         while (rows := query(connection, _PRIMARY_SQL)) and not self.stopped.is_set():
-            executed, group, read_only = rows[0]
-            tagged = _tagged(executed, group)
+            executed, group, read_only, ids = rows[0]
+            tagged, recovering = _tagged(executed, group), set((ids or "").split(","))
             if covered is None:
                 # The last transaction is unknown if the primary has certified none since it joined. Assume that it is
                 # tagged, except in a minority, which may have been bootstrapped by mistake and would then diverge.
                 last = query(connection, LAST_CERTIFIED_SQL)[0][0]
                 ends_tagged = bool(_tagged(last, group)) if last else has_majority
                 covered = GtidSet() if ends_tagged else tagged
-            if tagged - covered and not read_only and not query(connection, _BACKUP_SQL):
+            if not tagged - covered:
+                protected = recovering | {""}
+            elif recovering - protected:
+                # The guard is too late for this member, which would apply the guard's own transaction twice.
+                last = query(connection, LAST_CERTIFIED_SQL)[0][0]
+                covered = tagged if last and not _tagged(last, group) else covered
+            elif not read_only and not query(connection, _BACKUP_SQL):
                 query(connection, STATEMENT)
                 covered = tagged
             self.stopped.wait(POLL_SECONDS)

@@ -50,7 +50,8 @@ class Site:
         self.find_roles()
         self.write()
         self.synchronize()
-        assert not unsound_members(self.topology(), self.admin), "a member diverged before the incident"
+        unsound = unsound_members(self.topology(), self.admin)
+        assert not unsound, f"a member diverged before the incident: {unsound}"
         self.by_hand, self.paused = {}, ExitStack()
         with ExitStack() as self.stack, self.paused:
             yield
