@@ -33,6 +33,7 @@ INCIDENTS = {
     "read-only-transactions": ("plain", [f.locked_out("GLOBAL transaction_read_only = ON")], "lock-out", [REPAIR]),
     "init-connect": ("plain", [f.locked_out("PERSIST init_connect = 'CALL absent.audit()'")], "lock-out", [REPAIR]),
     "read-lock": ("plain", [f.read_lock], "read lock", []),
+    "too-many-connections": ("plain", [f.too_many_connections], "", []),
     "broken-channel": ("plain", [f.broken_channel], "", []),
     "changed-secret": ("plain", [f.changed_secret], "root Secret", [ROTATE]),
     "leaked-password": ("plain", [f.password_changed_after_leak], "root Secret", [ROTATE]),

@@ -49,9 +49,7 @@ def last_reachable_advice(
             point, kept["until-gtid"] = iso(commit.time), str(commit.gtid)
     reason = f"The last point that can be reached is {point}. The restored data lacks all later writes."
     offer(run := submit("restore", reason, Risk.DATA_LOSS, **kept))
-    return (
-        f"{reason} To restore it, run this command with any other parameters that you had set: {run.command(namespace)}"
-    )
+    return f"{reason} To restore it, run: {run.command(namespace)}"
 
 
 def _last_commit(extent: Extent, in_backup: GtidSet, keyring: Keyring | None) -> Commit | None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -83,8 +83,9 @@ def diverged_findings(
     credentials: Credentials,
     errant: Mapping[str, str],
     comparison: MemberComparison,
+    reported: Collection[str] = (),
 ) -> list[Finding]:
-    """Return a critical finding for each diverged member, or a single one if the right side is unknown."""
+    """Return a finding for each diverged member that is not `reported`, or only one if the right side is unknown."""
     cluster, topology = snapshot.cluster, snapshot.topology
     if not topology.quorum:
         return []  # Without a group, repair-cluster decides which data counts.
@@ -104,7 +105,7 @@ def diverged_findings(
     findings = []
     online = {member.pod for member in topology.secondaries}
     # An ONLINE member is needed for the quorum until the others have been rebuilt.
-    for pod in sorted(found.pods, key=lambda pod: (pod in online, pod)):
+    for pod in sorted(found.pods.keys() - reported, key=lambda pod: (pod in online, pod)):
         # A server that fails to join shuts down, so it may not respond when its rebuild starts.
         rebuild = rebuild_advice(cluster.name, pod, *([] if pod in online else ["unreachable"]))
         advice = [*backup_advice(kube, cluster, topology, pod, errant.get(pod, "")), rebuild]

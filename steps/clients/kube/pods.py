@@ -95,10 +95,11 @@ def backoff_reason(pod: Object) -> str:
         if not terminated.get("exitCode"):
             continue  # The container exited normally, and the kubelet is only delaying its restart.
         details = f" ({message})" if (message := str(terminated.get("message") or "").strip()) else ""
+        scope = f" -n {namespace}" if (namespace := pod["metadata"].get("namespace")) else ""
         return (
             f"{reason}; restarts: {container.get('restartCount', 0)}, "
             f"last exit code {terminated.get('exitCode')}{details}; see "
-            f"kubectl logs {name_of(pod)} -c {container['name']} --previous"
+            f"kubectl logs {name_of(pod)} -c {container['name']} --previous{scope}"
         )
     return ""
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
@@ -10,6 +11,7 @@ from steps.core.report.text import capitalized, join_names, sentence
 
 OK, UNKNOWN, WARNING, CRITICAL = "ok", "unknown", "warning", "critical"
 SEVERITIES = (OK, UNKNOWN, WARNING, CRITICAL)
+_UNSCOPED = re.compile(r"kubectl (get|delete) (pod|pdb|configmap)( \S+)?$")
 
 
 @dataclass(frozen=True)
@@ -38,7 +40,9 @@ class Finding:
 
     def in_namespace(self, namespace: str) -> Finding:
         """Return the finding with the namespace in its command."""
-        return replace(self, run=_as_text(self.advice[0], namespace)) if self.advice else self
+        if self.advice:
+            return replace(self, run=_as_text(self.advice[0], namespace))
+        return replace(self, run=f"{self.run} -n {namespace}") if _UNSCOPED.search(self.run) else self
 
     def as_json(self) -> dict[str, str]:
         return {name: value for name, value in vars(self).items() if name != "advice"}

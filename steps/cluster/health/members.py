@@ -136,7 +136,8 @@ def judge_saturation(topology: Topology, namespace: str = "") -> list[Finding]:
     lines = [
         "Close the connections that go through the Routers, or raise the limit, retrying until the command connects. "
         "Then find the clients with SHOW PROCESSLIST, and make the new limit permanent with set-config.",
-        f"kubectl rollout restart deployment/{topology.cluster}-router{scope}",
+        # A rolling restart would keep the old pods, because a new Router cannot connect and never becomes ready.
+        f"kubectl delete pod -l component=mysqlrouter,mysql.oracle.com/cluster={topology.cluster}{scope}",
         *(sql_command(namespace, pod, "SET GLOBAL max_connections = @@max_connections + 200") for pod in pods),
     ]
     impact = "max_connections is reached and the administrators' extra connection is in use, so no client can connect"

@@ -329,8 +329,8 @@ class _RollingRestart:
         return (
             f"{server.pod} did not rejoin the group within {timeout} s. Status: {'; '.join(observations)}. "
             f"{_describe_others(snapshot.topology)}. Not yet restarted: {', '.join(remaining) or 'none'}. Repair the "
-            f"server first. For details, run: kubectl describe pod {server.pod}; kubectl logs {server.pod} -c "
-            f"{SERVER_CONTAINER}."
+            f"server first. For details, run: kubectl describe pod {server.pod} -n {self._kube.namespace}; "
+            f"kubectl logs {server.pod} -c {SERVER_CONTAINER} -n {self._kube.namespace}."
         )
 
     def _evict(self, server: ServerInstance, number: int) -> None:

@@ -71,7 +71,7 @@ def promotion_refusals(
     first = min(candidates)
     promote = f"Promote {first} only if you have verified its data. Clients lose the rows that it lacks."
     advice.offer(
-        advice.submit("check-cluster", f"{first} has diverged and needs a repair.", cluster=parameters["cluster"]),
+        advice.check_cluster(str(parameters["cluster"]), f"{first} has diverged and needs a repair."),
         advice.submit(runbook, promote, advice.Risk.DATA_LOSS, **parameters, **{pod_parameter: first}),
     )
     return [

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps.core.advice import Advice as NextStep
-from steps.core.advice import submit
+from steps.core.advice import check_cluster
 from steps.core.report.reading import read_report
 from steps.drills.faults.evidence import new_primary_writable
 from steps.drills.faults.samples import GroupSnapshot
@@ -86,7 +86,7 @@ class Result:
         if self.verdict.outcome == "PASS":
             return found
         if m.end != "recovered" or m.still_acting or v is None or v.lost or v.diverged or v.unchecked:
-            found.insert(0, submit("check-cluster", sentence, cluster=m.cluster))
+            found.insert(0, check_cluster(m.cluster, sentence))
         return [*found, read_report(m.run, m.namespace, sentence)]
 
 

@@ -44,11 +44,10 @@ class Diagnosis:
     def explain(self, findings: Sequence[Finding]) -> list[Finding]:
         """Put the causes before other findings, and replace the advice of those that are only consequences."""
         result = list(self.causes)
-        explained = {(each.check, level) for each in self.causes for level in (each.severity, OK)}
         for each in findings:
             if self.advice and each.check in _CONSEQUENCES and each.run:
                 each = replace(each, run="", advice=self.advice)
-            if (each.check, each.severity) not in explained:
+            if not any(_repeats(each, cause) for cause in self.causes):
                 result.append(each)
         return result
 
@@ -56,6 +55,13 @@ class Diagnosis:
         """Return the output `next`. The advice of other findings is given once the incident is over."""
         problems = [each for level in (CRITICAL, WARNING) for each in findings or self.causes if each.severity == level]
         return list(self.advice) or advice_of(cluster, [each for each in problems if each.check not in _STALE])
+
+
+def _repeats(finding: Finding, cause: Finding) -> bool:
+    """Return whether a cause makes a finding redundant. Each volume has its own finding, which starts with the pod."""
+    if finding.check != cause.check or finding.severity not in (cause.severity, OK):
+        return False
+    return finding.check != "disk" or finding.severity == OK or finding.seen.partition(":")[0] in cause.seen.split()
 
 
 def diagnose_cluster(kube: Kube, cluster: str) -> Diagnosis:
@@ -77,13 +83,12 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
     ]
     lockouts, clones, diverged = causes.lockouts(survey, cluster), causes.clones(survey, namespace), []
     errant, comparison = None, MemberComparison(skipped=["all members, because of the incident"])
-    if snapshot.topology.quorum and not obstacles:
-        errant, comparison = (
-            read_errant(snapshot, credentials, timeout),
-            compare_members(snapshot.topology, credentials),
-        )
+    # A server that is down does not block the queries on the others.
+    if snapshot.topology.quorum and all(each.check == "memory" for each in obstacles):
+        errant = read_errant(snapshot, credentials, timeout)
+        comparison = compare_members(snapshot.topology, credentials)
         diverged = [causes.conflict(cluster.name, pod) for pod in resources.conflicting]
-        diverged = diverged or diverged_findings(kube, snapshot, credentials, errant or {}, comparison)
+        diverged += diverged_findings(kube, snapshot, credentials, errant or {}, comparison, resources.conflicting)
     plan = make_plan(survey, Request())
     to_rebuild = {each.parameters.get("member") for each in advice_of(cluster.name, diverged)}
     if plan.is_running:

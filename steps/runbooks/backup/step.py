@@ -33,12 +33,12 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.credentials import root_credentials
 from steps.cluster.divergence import as_member, compare_members
-from steps.cluster.health.read_facts import beyond_primary
+from steps.cluster.health.read_facts import read_errant
 from steps.cluster.operator.accounts import names_in_secrets
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.restarts.soundness import without
 from steps.cluster.spec.source import SourceSpec
-from steps.cluster.topology import QUEUES_SQL, Topology, executed_gtids, read_topology
+from steps.cluster.topology import QUEUES_SQL, Topology, read_topology
 from steps.cluster.waiting import ClusterSnapshot
 from steps.core.advice import check_cluster, offer, submit
 from steps.core.declare import TargetOptions, option_field, parameter, step
@@ -218,13 +218,7 @@ def _readable_members(
     if options.allow_diverged and pod in topology.views and pod not in online:
         members = (*without(topology, [pod]).members, as_member(topology, snapshot.servers, pod))
         return replace(topology, members=members), True
-    errant = {}
-    if primary := topology.primary:
-        for member in topology.secondaries:
-            with suppress(Temporary), session(primary.address, SERVER_PORT, credentials) as connection:
-                if member.pod in topology.views:
-                    gtids = executed_gtids(member.address, member.pod, credentials, 5)
-                    errant[member.pod] = beyond_primary(connection, gtids)
+    errant = read_errant(snapshot, credentials) or {}
     found = find_diverged(snapshot, credentials, errant, compare_members(topology, credentials))
     if options.allow_diverged or not found.pods:
         return topology, bool(found.pods)

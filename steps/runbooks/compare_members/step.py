@@ -22,7 +22,7 @@ from steps.cluster.different_rows import ANNOTATION, DifferentRows
 from steps.cluster.divergence import MemberComparison
 from steps.cluster.topology import Member, read_topology
 from steps.cluster.waiting import read_cluster
-from steps.core.advice import submit
+from steps.core.advice import check_cluster
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, FoundCritical, FoundWarning, Refused
 from steps.core.log import log, progress
@@ -118,7 +118,7 @@ def compare_members(options: CompareMembersOptions) -> CompareMembersOutputs:
             kube, read_cluster(kube, cluster, credentials), credentials, {}, MemberComparison()
         )
         advice = [each for finding in findings for each in finding.advice]
-        advice = advice or [submit("check-cluster", "Find out why the comparison is incomplete.", cluster=cluster)]
+        advice = advice or [check_cluster(cluster, "Find out why the comparison is incomplete.")]
         raise (FoundCritical if state.different else FoundWarning)(summary, outputs, advice)
     return outputs
 

@@ -112,7 +112,7 @@ def make(
         reasons=list(result.reasons),
     )
     if result.outcome is not Outcome.PASS:
-        check = advice.submit("check-cluster", result.sentence, cluster=day_state.cluster)
+        check = advice.check_cluster(day_state.cluster, result.sentence)
         advice.offer(check, read_report(day_state.game_day, day_state.namespace, "The game day did not pass."))
     for drill in result.drills:
         advice.offer(*advice.loads(json.dumps((drill.report or {}).get("next", []))))

@@ -122,7 +122,8 @@ class Repair:
             return True
         raise StepError(
             f"Could not {action.text}: {self._errors.get(action.pod, 'the change did not last')}. {self._history()} "
-            f"Read the server's log (kubectl logs {action.pod} -c mysql), then run repair-cluster again."
+            f"Read the server's log (kubectl logs {action.pod} -c mysql -n {self._surveyor.kube.namespace}), then run "
+            "repair-cluster again."
         )
 
     def _is_due(self, key: object, delay: float) -> bool:

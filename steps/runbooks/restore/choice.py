@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Collection
+from dataclasses import fields
 from functools import cached_property
 from typing import Generic, TypeVar
 
@@ -16,8 +17,9 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.policy import approved_plan, protection
 from steps.orchestration.frame.change import AWAITS_APPROVAL, Plan
+from steps.orchestration.manifest import arguments_of
 from steps.runbooks.restore import request
-from steps.runbooks.restore.options import BackupSelection
+from steps.runbooks.restore.options import BackupSelection, NewClusterOptions
 
 Options = TypeVar("Options", bound=BackupSelection)
 
@@ -57,10 +59,18 @@ class BackupChoice(Generic[Options]):
         check_same_backup(self.bucket, self.cluster, begun, self.backup, (self.options.namespace, self.options.origin))
         self.backup = begun
 
+    def _new_cluster_arguments(self) -> Parameters:
+        """Return the run's arguments for its other steps, which advice to repeat the restore must include."""
+        names = {each.name.replace("_", "-") for each in fields(NewClusterOptions)} - {"namespace", "workflow"}
+        name = os.environ.get("TIPHYS_WORKFLOW")
+        run = self.kube.find("workflows", name) if name else None
+        return {key: value for key, value in arguments_of(run or {}).items() if value and key in names}
+
     def plan_recovery(self, physical: Collection[str], parameters: Parameters | None = None) -> None:
         """Choose the binlogs and their backup, if the options have a recovery target. See `find_plan`."""
         if target := self.recovery_target:
             origin, namespace = self.options.origin, self.options.namespace
+            parameters = {**self._new_cluster_arguments(), **(parameters or {})}
             self.recovery = find_plan(
                 self.bucket, self.backup, origin, namespace, target, self.kube, self.cluster, physical, parameters
             )

@@ -146,7 +146,7 @@ def plan(
         deleted |= earlier.intersection(current.claims).difference(current.unchecked)
         warnings += [
             f"the claim {name} is kept, because its data was never compared with the group's. If you do not need it, "
-            f"run: kubectl delete pvc {name}"
+            f"run: kubectl delete pvc {name}" + (f" -n {current.namespace}" if current.namespace else "")
             for name in sorted(earlier.intersection(current.unchecked))
         ]
         actions += [Action("delete-claim", pod=name) for name in sorted(deleted)]

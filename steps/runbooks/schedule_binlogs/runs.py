@@ -16,6 +16,7 @@ from steps.clients.kube.workflows import OVER, instance_labels
 from steps.cluster.client import Kube
 from steps.cluster.resource import Cluster
 from steps.cluster.waiting import is_being_created
+from steps.core.advice import submit
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.registry import find_step
@@ -129,9 +130,10 @@ class ClusterRuns:
                 return
         run = self._new_run(self._kube.get("workflowtemplates", BACKUP), self.cluster)
         if arguments_of(run).get("include"):
+            whole = submit(BACKUP, "The archive needs a backup of all schemas.", cluster=self.name)
             raise BadParameters(
                 "its annotation tiphys.dev/backup has include=, and binlogs cannot be replayed on such a backup. "
-                f"Use exclude=, or run `tiphys submit backup -p cluster={self.name}`"
+                f"Use exclude=, or run `{whole.command(self._kube.namespace)}`"
             )
         run["metadata"]["labels"][REASON_LABEL] = reason
         self._start(run)

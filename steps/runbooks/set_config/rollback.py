@@ -163,7 +163,7 @@ def _on_each_member(
             with session(addresses[pod], SERVER_PORT, user, what=pod) as connection:
                 results[pod] = action(connection, saved)
         except (mysql.connector.Error, StepError) as error:
-            rescue = f" ({RESCUE.format(pod=pod)})" if is_full(error) else ""
+            rescue = f" ({RESCUE.format(pod=f'{pod} -n {kube.namespace}')})" if is_full(error) else ""
             failures.append(f"{pod}: {getattr(error, 'msg', '') or error}{rescue}")
     if failures:
         raise Temporary(f"These members could not be restored: {'; '.join(failures)}. The cluster stays locked.")

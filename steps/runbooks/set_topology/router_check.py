@@ -83,7 +83,7 @@ def _write(address: str, credentials: Credentials, row: str, pods: dict[str, str
         except StepError as error:  # Retry, because the Router's server may not have the test table yet.
             reason = str(error)
     raise TimedOut(
-        f"Router {router} does not accept writes: {reason}. Check its log (kubectl logs {router}), or delete its pod "
+        f"Router {router} does not accept writes: {reason}. Check its log, or delete its pod "
         "so that a new Router reads the current topology."
     )
 

@@ -161,7 +161,7 @@ class RollingUpgrade:
         details = ", ".join(f"{pod} reports version {version}" for pod, version in versions.items())
         return (
             f"{details}, although its image tag is {self.target}. Check which version the image {self.target} "
-            f"contains (kubectl describe pod {next(iter(versions))})."
+            f"contains (kubectl describe pod {next(iter(versions))} -n {self.kube.namespace})."
         )
 
     def _unrecoverable(self, pod: Object) -> str:

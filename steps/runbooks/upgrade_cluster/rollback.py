@@ -79,8 +79,8 @@ def wait_for_operator(
     details = ", ".join(f"{kind} {names[kind]} {found_tag or '(no tag)'}" for kind, found_tag in current_tags.items())
     raise TimedOut(
         f"The operator did not apply spec.version={version} within {seconds:.0f} s. The pod templates have: "
-        f"{details}. For the reason, see the events in kubectl describe innodbcluster {cluster}. If the version is "
-        "newer than the operator, upgrade the operator first."
+        f"{details}. For the reason, see the events in kubectl describe innodbcluster {cluster} -n {kube.namespace}. "
+        "If the version is newer than the operator, upgrade the operator first."
     )
 
 

@@ -42,9 +42,14 @@ def act_by_hand(site, entry):
     supplied = [action for words, action in site.by_hand.items() if words in text]
     assert supplied or text.startswith("Wait"), f"the case did not expect: {entry}"
     for words in map(shlex.split, commands):
+        if words[:4] == ["kubectl", "delete", "pod", "-l"]:
+            assert words[5:] == ["-n", site.kube.namespace]
+            for pod in site.kube.all("pods", words[4]):
+                site.kube.delete("pods", pod["metadata"]["name"])
         if words[:2] == ["kubectl", "exec"]:
             # The local platform's containers have no client.
             assert words[3:-1] == ["-n", site.kube.namespace, "-c", "mysql", "--", "mysql", "-u", "localroot", "-e"]
+            site.wait_until_responding(words[2])
             with site.session(words[2]) as connection:
                 for statement in words[-1].split("; "):
                     query(connection, statement)

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 from steps.backups.physical.seeding import recipient
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.record import ClusterLock
@@ -18,6 +18,7 @@ from tests.help.local.damage import crash, server_files
 from tests.help.waiting import eventually
 from tests.scenarios import resource_faults as resources
 from tests.scenarios.cluster_health import lock_of
+from tests.scenarios.incidents.site import APPLICATION
 from tests.scenarios.platform_run import wait_for
 
 STOP = "STOP GROUP_REPLICATION"
@@ -42,6 +43,20 @@ def offline_after_restart(site):
 def read_lock(site):
     site.hold(site.primary, "FLUSH TABLES WITH READ LOCK")
     site.by_hand["End the sessions"] = site.write
+
+
+def too_many_connections(site):
+    for _ in range(50):
+        site.stack.enter_context(session(site.kube.service_address(site.name), ROUTER_RW_PORT, APPLICATION))
+    site.sql(site.primary, "SET GLOBAL max_connections = 30")
+
+    def recover():
+        assert site.sql(site.primary, "SELECT @@max_connections") == [(230,)]
+        site.sql(site.primary, "SET GLOBAL max_connections = DEFAULT")
+        site.write()
+        site.wait_for_operator()
+
+    site.by_hand["Close the connections"] = recover
 
 
 def backlog(site):

@@ -318,7 +318,8 @@ def _advance(
     first = next((pod for pod in pods if name_of(pod) == pod_name(name, 0)), None)
     donor.allowed = access.allowed_networks(first, *(pods if others else ()))
     if is_rejected(cluster) and not pods:
-        raise NotStarted(f"The operator rejected {name}. For the reason, run: kubectl describe innodbcluster {name}")
+        command = f"kubectl describe innodbcluster {name} -n {kube.namespace}"
+        raise NotStarted(f"The operator rejected {name}. For the reason, run: {command}")
     if crash := crash_loop(pods):
         raise _CrashLoop(crash)
     if first is None or not (address := server_addresses(pods).get(pod_name(name, 0))):

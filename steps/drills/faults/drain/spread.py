@@ -233,7 +233,7 @@ def _moved(member: ColocatedMember, node: str, duration: float) -> ColocatedMemb
 
 def _left_in_place(member: ColocatedMember, reason: str) -> ColocatedMember:
     advice = (
-        f"when another node is free, run kubectl delete pod {member.pod}; until then, a drill that drains "
+        f"when another node is free, delete the pod {member.pod}; until then, a drill that drains "
         f"{member.node} is refused"
     )
     return ColocatedMember(member.pod, member.node, member.beside, why_not=reason, advice=advice)

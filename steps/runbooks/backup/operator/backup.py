@@ -225,7 +225,7 @@ def _find_own(kube: Kube, request: OperatorBackupRequest) -> Object | None:
                 "mysqlbackup-abandoned",
                 name=meta["name"],
                 status=status,
-                next=f"kubectl delete mbk {meta['name']}",
+                next=f"kubectl delete mbk {meta['name']} -n {kube.namespace}",
             )
             operator_job.suspend_job(kube, str(meta["name"]))
             _delete(kube, "secrets", secret_name(str(meta["name"])))
@@ -270,7 +270,7 @@ def _write_manifest(bucket: Bucket, name: str, origin: Origin, parallel: int) ->
     except Temporary:
         raise
     except StepError as error:
-        next_step = f"The MySQLBackup was also kept. Delete it with `kubectl delete mbk {name}`."
+        next_step = f"The MySQLBackup was also kept. Delete it with `kubectl delete mbk {name} -n {origin.namespace}`."
         raise InvalidDump(f"{error} {operator_files.leave_finished(bucket, name)} {next_step}") from error
 
 

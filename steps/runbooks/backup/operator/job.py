@@ -168,7 +168,7 @@ def suspend_job(kube: Kube, name: str) -> None:
     if will_retry(kube, name):
         with suppress(NotFound):
             kube.patch("jobs", name, {"spec": {"suspend": True}})
-            log("job-suspended", job=name, next=f"kubectl delete mbk {name}")
+            log("job-suspended", job=name, next=f"kubectl delete mbk {name} -n {kube.namespace}")
 
 
 def _is_running(pod: Object) -> bool:

@@ -144,6 +144,17 @@ def test_advice_keeps_the_parameters_of_the_restore(shop, find):
     assert advised_parameters(error.value) == {**kept, "backup": shop.backup, "until-gtid": str(gtid_of(shop, 5))}
 
 
+def test_advice_keeps_the_arguments_for_the_new_cluster(shop, find, monkeypatch):
+    given = {"storage": "80Gi", "routers": "1", "unknown": "x"}
+    run = {"spec": {"arguments": {"parameters": [{"name": name, "value": value} for name, value in given.items()]}}}
+    monkeypatch.setenv("TIPHYS_WORKFLOW", "restore-1")
+    monkeypatch.setattr(NO_CLUSTERS, "find", lambda kind, name: run if kind == "workflows" else None, raising=False)
+    lose(shop, "pieces", 6)
+    with pytest.raises(DamagedArchive) as error:
+        find("--until=latest")
+    assert [advised_parameters(error.value).get(name) for name in given] == ["80Gi", "1", None]
+
+
 def test_bundle_replaces_missing_objects(shop):
     write_bundle(shop.archive, 0)
     lose(shop, "pieces", 3, 6)

@@ -57,7 +57,7 @@ def test_too_many_connections_error_explains_how_to_log_in(kube: Kube, monkeypat
         raise mysql.connector.Error("Too many connections", errno=1040)
 
     monkeypatch.setattr(connection, "connect", full)
-    with pytest.raises(Temporary, match="1040: all connections are in use.*kubectl exec -it a-0 -c mysql"):
+    with pytest.raises(Temporary, match="1040: all connections are in use.*kubectl exec -it a-0 -n .* -c mysql"):
         settings_undo._on_each_member(kube, "a", ROOT, before, lambda connection, kept: None)
 
 

@@ -60,7 +60,7 @@ def test_too_many_connections_is_not_reported_as_lost_quorum() -> None:
     found = bad(full)["quorum"]
     assert found.severity == "critical" and "demo-0, demo-1 rejected the connection with error 1040" in found.seen
     assert "demo-2: InterfaceError" in found.seen and "reboot" not in found.run
-    assert "deployment/demo-router" in found.run and "kubectl exec demo-0 -c mysql -- mysql -u localroot" in found.run
+    assert "cluster=demo" in found.run and "kubectl exec demo-0 -c mysql -- mysql -u localroot" in found.run
     other = replace(full, topology=Topology("demo", 3, unreachable={"demo-2": silent["demo-2"]}))
     assert "1040," not in bad(other)["quorum"].seen
 
