@@ -6,7 +6,8 @@ local BUDGET = 48 * 1024
 
 local payload = event.body
 if type(payload) ~= "table" or type(payload.alerts) ~= "table" then
-  return {problem = "the body has no list `alerts`; expected the webhook payload of Alertmanager or Grafana"}
+  local problem = "the body has no list `alerts`; expected the webhook payload of Alertmanager or Grafana"
+  return {problem = problem, bad = true, letter = {template = "dispatch-alerts", reason = problem}}
 end
 
 -- Percent-encoding leaves no braces for Argo to expand, and no separators.

@@ -13,6 +13,7 @@ from eventsources import runbooks as webhook
 from eventsources import watch
 from eventsources.manifest import manifest
 from eventsources.triggerable import Runbook
+from sensors.delivery import with_rejections
 from sensors.probe import with_probe
 from sensors.runbooks import SERVICE_ACCOUNT, trigger
 from steps.core.declare import StepCommand
@@ -29,7 +30,9 @@ If the filter rejects the event, the local gateway returns `reason` to the calle
 
 
 def build() -> dict[str, Any]:
-    return with_probe(_sensor())
+    sensor = _sensor()
+    from_webhook = [each for each in sensor["spec"]["dependencies"] if each["eventName"] == webhook.ALERTS]
+    return with_probe(with_rejections(sensor, from_webhook, dispatch_alerts.TRIGGER))
 
 
 def _sensor() -> dict[str, Any]:

@@ -7,6 +7,7 @@ the request, and the `reap` step later checks whether the run exists.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 from steps.runbooks.reap.dead_letters import LABEL
@@ -15,7 +16,7 @@ RETRIES = {"steps": 3, "duration": "500ms", "factor": 2}
 """Retry settings for creating a run.
 
 There are only a few retries, because an event with a reused idempotency key fails on every attempt. While such an event
-is being retried, later events for the same runbook have to wait.
+is being retried, other events have to wait. The routes take turns.
 """
 
 LETTER_RETRIES = {"steps": 10, "duration": "1s", "factor": 2}
@@ -27,6 +28,37 @@ event is redelivered.
 
 RATE = {"unit": "Second", "requestsPerUnit": 5}
 """Rate limit per trigger. Excess events wait on the event bus. After an idle period, a burst of eleven is allowed."""
+
+REJECTION_RATE = {"unit": "Second", "requestsPerUnit": 2}
+"""Rate limit for the dead letters of rejected events. A Sensor's API client makes five requests a second in total."""
+
+
+def copied(dependencies: Sequence[str], key: str, destination: str, *, raw: bool = False) -> list[dict[str, Any]]:
+    """Return the trigger parameters that copy a field from whichever dependency has received the event."""
+    source = {"dataKey": key, "useRawData": True} if raw else {"dataKey": key}
+    return [{"src": {"dependencyName": name, **source}, "dest": destination} for name in dependencies]
+
+
+def with_rejections(sensor: dict[str, Any], dependencies: Sequence[dict[str, Any]], origin: str) -> dict[str, Any]:
+    """Add a trigger that stores `event.letter` if the transform of one of `dependencies` sets `event.bad`.
+
+    The trigger has its own queue on the bus, so valid events do not wait for it.
+    """
+    copies = [
+        each | {"name": f"bad-{each['name']}", "filters": {"script": "return event.bad"}} for each in dependencies
+    ]
+    names = [each["name"] for each in copies]
+    action = {
+        "operation": "create",
+        "source": {"resource": dead_letter("", origin)},
+        "parameters": copied(names, "letter", "data", raw=True),
+    }
+    template = {"name": "rejected", "conditions": " || ".join(names), "k8s": action}
+    sensor["spec"]["dependencies"] += copies
+    sensor["spec"]["triggers"].append(
+        {"atLeastOnce": True, "retryStrategy": LETTER_RETRIES, "rateLimit": REJECTION_RATE, "template": template}
+    )
+    return sensor
 
 
 def delivery(dependency: str, letter: dict[str, Any], parameters: list[dict[str, Any]]) -> dict[str, Any]:

@@ -9,5 +9,10 @@ if delivery["X-GitHub-Event"] == "repository_dispatch" and type(delivery.action)
   local key = tostring(delivery["X-GitHub-Delivery"] or ""):lower()
   result.header["Idempotency-Key"] = {key}
   result.runbook, result.body, result.run = delivery.action, delivery.client_payload, delivery.action .. "-" .. key
+else
+  -- GitHub sends these events to every App, whatever it has subscribed to.
+  local kind = tostring(delivery["X-GitHub-Event"])
+  result.is_routine = kind == "ping" or kind:find("^installation") ~= nil
+  result.problem = "the delivery is not a repository_dispatch from " .. repository
 end
 return result

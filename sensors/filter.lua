@@ -92,6 +92,27 @@ local function check_key(keys)
   end
 end
 
+-- Suggests the parameter with the smallest edit distance from `typed`, if it is near enough.
+local function suggest(typed)
+  local best, least = nil, math.max(3, #typed / 2)
+  for _, rule in ipairs(rules) do
+    local name, row = rule.name, {}
+    if math.abs(#name - #typed) < least then
+      for i = 1, #typed do
+        local diagonal, left = i - 1, i
+        for j = 1, #name do
+          local above = row[j] or j
+          left = math.min(above + 1, left + 1, diagonal + (typed:byte(i) == name:byte(j) and 0 or 1))
+          row[j] = left
+          diagonal = above
+        end
+      end
+      if (row[#name] or least) < least then best, least = name, row[#name] end
+    end
+  end
+  return best and " (did you mean '" .. best .. "'?)" or ""
+end
+
 local function check_body(body)
   if type(body) ~= "table" then return "the body must be a JSON object such as {\"cluster\": \"demo\"}" end
   local names, known, unknown = {}, {}, {}
@@ -101,10 +122,13 @@ local function check_body(body)
   end
   for name in pairs(body) do
     if type(name) ~= "string" then return "the body must be a JSON object, not a list" end
-    if not names[name] then unknown[#unknown + 1] = show(name) end
+    -- Argo Events turns JSON that was sent as a form into one name, which may contain secrets.
+    if name:find('[{"]') then return "the body was read as a form; send Content-Type: application/json" end
+    if not names[name] then unknown[#unknown + 1] = name end
   end
   if #unknown > 0 then
     table.sort(unknown)
+    for i = 1, math.min(#unknown, 5) do unknown[i] = show(unknown[i]) .. (i < 3 and suggest(unknown[i]:lower()) or "") end
     return "unknown parameter " .. table.concat(unknown, ", ", 1, math.min(#unknown, 5)) .. "; this runbook takes: "
       .. table.concat(known, ", ")
   end

@@ -6,54 +6,39 @@ so a redelivery does not start a second run.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
 from eventsources.github import EVENT, NAME, OVERLAY, OWNER, REPOSITORY
-from eventsources.manifest import manifest
 from eventsources.triggerable import Runbook, triggerable
 from sensors import lua
-from sensors.probe import with_probe
-from sensors.runbooks import SERVICE_ACCOUNT, trigger
-from workflows.building.security import events_pod
+from sensors.runbooks import checking_sensor
+from sensors.size import split
 
-__all__ = ["OVERLAY", "build", "sensor"]
+__all__ = ["OVERLAY", "build", "build_all", "sensor"]
 
 DISPATCH, OURS = "TIPHYS_DISPATCH", "TIPHYS_REPOSITORY"
 """Names of the environment variables for the Lua script that parses GitHub events and for the allowed repository."""
 
 
 def build() -> dict[str, Any]:
-    return with_probe(sensor(triggerable()))
+    return build_all()[0]
 
 
-def sensor(runbooks: Iterable[Runbook], repository: str = f"{OWNER}/{REPOSITORY}") -> dict[str, Any]:
+def build_all() -> list[dict[str, Any]]:
+    return split(triggerable(), lambda runbooks: sensor(runbooks, everything=triggerable()))
+
+
+def sensor(
+    runbooks: Iterable[Runbook], repository: str = f"{OWNER}/{REPOSITORY}", everything: Sequence[Runbook] = ()
+) -> dict[str, Any]:
     """Return a Sensor that starts the given runbooks on events from one repository."""
-    known = list(runbooks)
-    scripts = lua.environment()
+    scripts = lua.shared_environment(list(runbooks), everything)
     # Keep the environment variables in this order, because patches to the Sensor refer to them by index.
     variables = {
         lua.VARIABLE: scripts[lua.VARIABLE],
         DISPATCH: Path(__file__).with_name("dispatch.lua").read_text(),
         OURS: repository,
     }
-    return manifest(
-        "Sensor",
-        NAME,
-        template=events_pod(SERVICE_ACCOUNT, variables | scripts),
-        dependencies=[_dependency(runbook) for runbook in known],
-        triggers=[trigger(runbook, "github") for runbook in known],
-    )
-
-
-def _dependency(runbook: Runbook) -> dict[str, Any]:
-    parse_event = f'local event = assert(loadstring(os.getenv("{DISPATCH}")))(event, os.getenv("{OURS}"))\n'
-    match_runbook = f'if event.runbook ~= "{runbook.name}" then return false end\n'
-    return {
-        "name": runbook.name,
-        "eventSourceName": NAME,
-        "eventName": EVENT,
-        "transform": {"script": parse_event + lua.normalizing(runbook.parameters)},
-        "filters": {"script": match_runbook + lua.script(runbook.parameters)},
-    }
+    return checking_sensor(NAME, {EVENT: lua.transform()}, variables | scripts, "github")

@@ -3,22 +3,72 @@
 Argo Events' built-in filters match single values and cannot reject unknown keys. The scripts run under both gopher-lua
 (Argo Events) and Lua 5.1 (the local gateway).
 
-Argo Events passes a Sensor's whole spec to its pod in one environment variable, which Linux limits to 128 KiB. Each
-script therefore contains only its rules. The shared code is stored once, in separate environment variables.
+The size of a Sensor is limited (:mod:`sensors.size`), so the code and the rules are stored once, in environment
+variables. `naming`, `normalizing` and `script` return separate scripts for a Sensor with one trigger per runbook.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from pathlib import Path
 
+from eventsources.triggerable import Runbook
 from steps.core.parameters import Parameter, Text
 from steps.core.parameters.spelling import RELEASES
+from steps.core.runbook import priority_of
 
 VARIABLE = "TIPHYS_FILTER"
 """Name of the environment variable that passes filter.lua to the Sensor pod."""
 NORMALIZE = "TIPHYS_NORMALIZE"
 """Name of the environment variable that passes normalize.lua to the Sensor pod."""
+EVENT, RULES = "TIPHYS_EVENT", "TIPHYS_RULES"
+"""Names of the environment variables with event.lua and with the rules of the runbooks' parameters."""
+
+
+class _Code(str):
+    """A Lua expression, as opposed to a string value."""
+
+
+def transform(runbook: str = "") -> str:
+    """Return the script that runs event.lua for a runbook's route, or else for GitHub."""
+    return f"return loadstring(os.getenv'{EVENT}')({repr(runbook) if runbook else ''})"
+
+
+def shared_environment(runbooks: Sequence[Runbook], everything: Sequence[Runbook] = ()) -> dict[str, str]:
+    """Return the variables that `transform` needs.
+
+    Args:
+        everything: The runbooks of all Sensors that receive the same events. The first Sensor rejects unknown ones.
+    """
+    texts: dict[str, int] = {}
+    rules: dict[str, int] = {}
+    lists = []
+    for runbook in runbooks:
+        items = []
+        for parameter in runbook.parameters:
+            rule = _rule(replace(parameter, text=None))
+            if parameter.default is not None:
+                rule["default"] = parameter.default
+            if parameter.form:
+                rule["spelling"] = parameter.form
+            if parameter.text and not parameter.enum:
+                rule["text"] = _Code(f"t[{texts.setdefault(_table(_text_rule(parameter.text)), len(texts) + 1)}]")
+            items.append(f"r[{rules.setdefault(_table(rule), len(rules) + 1)}]")
+        items += [f"{key}={value}" for key, value in priority_of(runbook.name).items()]
+        lists.append(f"[{_value(runbook.name)}]={{{','.join(items)}}}")
+    tables = {"t": list(texts), "r": list(rules), "own": lists}
+    code = "".join(f"local {name} = {{\n" + ",\n".join(items) + "}\n" for name, items in tables.items())
+    others = _table({f"[{_value(each.name)}]": True for each in everything if each not in runbooks})
+    is_elsewhere = "not own[name]" if everything and everything[0] not in runbooks else f"({others})[name]"
+    code += f"return own, function(name) return {is_elsewhere} end\n"
+    return environment() | {EVENT: _source("event.lua"), RULES: code}
+
+
+def _source(file: str) -> str:
+    """Return a script without its comments and indentation."""
+    lines = [line.strip() for line in Path(__file__).with_name(file).read_text().splitlines()]
+    return "".join(f"{line}\n" for line in lines if line and not line.startswith("--"))
 
 
 def normalizing(parameters: Iterable[Parameter]) -> str:
@@ -59,7 +109,7 @@ def script(parameters: Iterable[Parameter]) -> str:
 def environment() -> dict[str, str]:
     """Return the environment variables that the generated scripts need."""
     files = {VARIABLE: "filter.lua", NORMALIZE: "normalize.lua"}
-    return {variable: Path(__file__).with_name(file).read_text() for variable, file in files.items()}
+    return {variable: _source(file) for variable, file in files.items()}
 
 
 def _rule(parameter: Parameter) -> dict[str, object]:
@@ -103,15 +153,17 @@ def lua_class(characters: str) -> str:
 
 
 def _table(values: dict[str, object]) -> str:
-    return "{" + ", ".join(f"{key}={_value(value)}" for key, value in values.items()) + "}"
+    return "{" + ",".join(f"{key}={_value(value)}" for key, value in values.items()) + "}"
 
 
 def _value(value: object) -> str:
+    if isinstance(value, _Code):
+        return value
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, int | float):
         return repr(value)
     if isinstance(value, tuple):
-        return "{" + ", ".join(_value(item) for item in value) + "}"
-    text = str(value).replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
-    return f'"{text}"'
+        return "{" + ",".join(_value(item) for item in value) + "}"
+    text = str(value).replace("\\", "\\\\").replace("'", "\\'").replace("\n", "\\n")
+    return f"'{text}'"  # JSON would escape double quotes.

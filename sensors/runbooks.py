@@ -1,4 +1,4 @@
-"""The webhook Sensor, which creates a Workflow for each valid request.
+"""The webhook Sensor, which creates a Workflow for each valid request, and a dead letter for each other one.
 
 An ``Idempotency-Key`` header becomes part of the run's name, so a second event with the same key is rejected. Without a
 key, the API server generates the name. The parameters that name a run's target (`cluster`, `namespace`, `backup`) have
@@ -14,9 +14,9 @@ from typing import Any
 from eventsources.manifest import manifest
 from eventsources.runbooks import NAME as EVENT_SOURCE
 from eventsources.triggerable import Runbook, triggerable
-from sensors.delivery import dead_letter, delivery
-from sensors.lua import environment, naming, script
-from sensors.probe import with_probe
+from sensors.delivery import copied, dead_letter, delivery, with_rejections
+from sensors.lua import shared_environment, transform
+from sensors.size import split
 from steps.core.runbook import priority_of
 from workflows.building.security import events_pod
 
@@ -24,35 +24,49 @@ SERVICE_ACCOUNT = "tiphys-events"
 
 
 def build() -> dict[str, Any]:
-    return with_probe(sensor(triggerable()))
+    return build_all()[0]
+
+
+def build_all() -> list[dict[str, Any]]:
+    return split(triggerable(), sensor)
 
 
 def sensor(runbooks: Iterable[Runbook]) -> dict[str, Any]:
-    dependencies, triggers = [], []
-    for runbook in runbooks:
-        dependencies.append(_dependency(runbook))
-        triggers.append(trigger(runbook, "webhook"))
-    return manifest(
-        "Sensor",
-        "runbooks",
-        template=events_pod(SERVICE_ACCOUNT, environment()),
-        dependencies=dependencies,
-        triggers=triggers,
-    )
+    known = list(runbooks)
+    scripts = {runbook.name: transform(runbook.name) for runbook in known}
+    return checking_sensor(EVENT_SOURCE, scripts, shared_environment(known), "webhook")
 
 
-def _dependency(runbook: Runbook) -> dict[str, Any]:
-    return {
-        "name": runbook.name,
-        "eventSourceName": EVENT_SOURCE,
-        "eventName": runbook.name,
-        "transform": {"script": naming(f"{runbook.name}-", runbook.parameters)},
-        "filters": {"script": script(runbook.parameters)},
+def checking_sensor(source: str, scripts: dict[str, str], variables: dict[str, str], origin: str) -> dict[str, Any]:
+    """Return a Sensor that turns each event into a run or a dead letter. It has the name of its EventSource.
+
+    Args:
+        scripts: The transform script for each event name. All runbooks share one trigger, which copies its result.
+    """
+    # The local gateway returns `reason` to the caller.
+    shared = {"eventSourceName": source, "filters": {"script": "reason=event.why return event.ok"}}
+    dependencies = [
+        {"name": name, "eventName": name, "transform": {"script": script}, **shared} for name, script in scripts.items()
+    ]
+    names, conditions = list(scripts), " || ".join(scripts)
+    parameters = [
+        *copied(names, "spec", "spec", raw=True),
+        *copied(names, "run", "metadata.name"),
+        *copied(names, "prefix", "metadata.generateName"),
+    ]
+    workflow = _workflow(Runbook("run", ()), origin)
+    action = {"operation": "create", "source": {"resource": workflow}, "parameters": parameters}
+    start = {
+        **delivery(conditions, dead_letter("run", origin), copied(names, "letter", "data", raw=True)),
+        "template": {"name": "run", "conditions": conditions, "k8s": action},
     }
+    pod = events_pod(SERVICE_ACCOUNT, variables)
+    result = manifest("Sensor", source, template=pod, dependencies=list(dependencies), triggers=[start])
+    return with_rejections(result, dependencies, origin)
 
 
 def trigger(runbook: Runbook, origin: str) -> dict[str, Any]:
-    """Return the Sensor trigger that creates a run of `runbook`.
+    """Return a Sensor trigger that creates runs of only `runbook`.
 
     The event's `body` field supplies the parameters, and its `run` field supplies the run's name. The run is labeled
     with `origin`, the source of the event.

@@ -13,6 +13,7 @@ from typing import Any
 
 import yaml
 
+from sensors.size import check_size
 from tiphys import rights
 from tiphys.chart import files as chart
 from tiphys.documentation import PAGE, SETTINGS_PAGE, runbooks_page, settings_page
@@ -77,15 +78,16 @@ def built() -> Iterator[tuple[str, str, dict[str, Any]]]:
     """Yield the package name, module name and manifest of every module that has a `build()` function.
 
     Raises:
-        ValueError: A module cannot be imported, or its object's name does not match its file name.
+        ValueError: A module cannot be imported, its object's name does not match its file name, or a Sensor is too
+            large.
     """
     for package in PACKAGES:
         for module in pkgutil.iter_modules(importlib.import_module(package).__path__):
             try:
-                build = getattr(importlib.import_module(f"{package}.{module.name}"), "build", None)
-                if build is None:
+                code = importlib.import_module(f"{package}.{module.name}")
+                if not hasattr(code, "build"):
                     continue
-                manifest_source = build()
+                manifest_source, *more = code.build_all() if hasattr(code, "build_all") else [code.build()]
             except ImportError as error:
                 raise ValueError(f"{package}/{module.name}.py cannot be imported: {error}") from error
             manifest: dict[str, Any] = (
@@ -97,7 +99,10 @@ def built() -> Iterator[tuple[str, str, dict[str, Any]]]:
                     f"{package}/{module.name}.py builds an object named {name!r}; the file name and object name "
                     "must match"
                 )
-            yield package, module.name, manifest
+            for each in (manifest, *more):
+                if each["kind"] == "Sensor":
+                    check_size(each)
+                yield package, module.name, each
 
 
 @dataclass
@@ -130,7 +135,8 @@ class Rendering:
             path = f"{package}/{manifest['metadata']['name']}.yaml"
             if overlay:
                 path = f"../overlays/{overlay}/component/{package}.yaml"
-            files[path] = f"{MARK}{package}/{module}.py; change that file, not this one.\n{as_yaml(manifest)}"
+            heading = f"{MARK}{package}/{module}.py; change that file, not this one.\n"
+            files[path] = (f"{files[path]}---\n" if path in files else heading) + as_yaml(manifest)
             objects[path] = manifest
         for file in sorted(base.glob("*.yaml")):
             if file.name != KUSTOMIZATION:

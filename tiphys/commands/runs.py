@@ -401,7 +401,10 @@ def _print_summary(run: Object, leave_out: Sequence[str] = ()) -> None:
 
 def _wait_for_creation(cluster: Cluster, name: str, seconds: float = 30.0) -> Object:
     """Wait until an accepted webhook call has created its run, and return the run."""
+    from tiphys.runs.undelivered import require_no_letter
+
     for _ in poll(seconds, interval=0.1):
         with suppress(NotFound):
             return cluster.workflow(name)
+    require_no_letter(cluster, name)
     return cluster.workflow(name)

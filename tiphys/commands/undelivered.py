@@ -20,13 +20,14 @@ PART_OF = "app.kubernetes.io/part-of=tiphys"
 def undelivered(cluster: Cluster, forget: tuple[str, ...], output: str | None) -> None:
     """List accepted events that did not start a run.
 
-    Creating these runs failed several times, for example because of a quota, a missing permission or an outage, and is
-    not retried. For each event, the list shows the command that starts its run.
+    An invalid event is shown with the reason for its rejection. A valid one is shown with the command that starts its
+    run, whose creation failed, for example because of a quota. Neither is retried.
     """
-    from tiphys.runs.undelivered import as_json, dead_letters, lines
+    from tiphys.runs.undelivered import as_json, dead_letters, dropped, lines
     from tiphys.runs.undelivered import forget as remove
 
     letters = dead_letters(cluster)
+    count = dropped(cluster, reset=forget == ("all",))
     if forget:
         for name in [letter.name for letter in letters] if forget == ("all",) else forget:
             if name not in {letter.name for letter in letters}:
@@ -47,3 +48,5 @@ def undelivered(cluster: Cluster, forget: tuple[str, ...], output: str | None) -
     else:
         # Include `-n` in the printed commands, so that they do not start runs in the kubeconfig's default namespace.
         click.echo("\n".join(lines(letters, cluster.namespace)))
+    if count:
+        click.echo(f"Older events that were dropped, because there were too many: {count}", err=output == "json")

@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
+from contextlib import closing, suppress
+from http.client import HTTPConnection, HTTPException
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from tiphys.clients.objects import Kube
+from tiphys.clients.port_forward import LOOPBACK, forward
 from tiphys.doctor.findings import WARNING, Finding
-from tiphys.errors import Forbidden, NotFound
+from tiphys.errors import Forbidden, NotFound, ToolError
 from tiphys.runs.undelivered import dead_letters
+
+MONITORING_PORT = 8222
 
 
 def check(kube: Kube) -> Iterator[Finding]:
@@ -73,6 +79,21 @@ def streams(kube: Kube) -> Iterator[Finding]:
         yield Finding(
             "event-streams", WARNING, text, ("restart the EventSources and Sensors to recreate the streams:", command)
         )
+
+
+def stream_limit(kube: Kube) -> Iterator[Finding]:
+    """Yield a warning if the bus's stream can fill its volume. The EventBus shows only the limit of a new stream."""
+    with (
+        suppress(ToolError, OSError, HTTPException, ValueError),
+        forward(kube.cluster, "eventbus-default-js-0", MONITORING_PORT) as port,
+        closing(HTTPConnection(LOOPBACK, port, timeout=5)) as connection,
+    ):
+        connection.request("GET", "/jsz?streams=true&config=true")
+        accounts = json.load(connection.getresponse()).get("account_details") or []
+        found = [stream["config"] for account in accounts for stream in account.get("stream_detail") or []]
+        if any(each["name"] == "default" and each["max_bytes"] < 0 for each in found):
+            text = "the event bus has no size limit, so large events can fill its volume and stop all triggers"
+            yield Finding("event-limit", WARNING, text, ("recreate the bus: see docs/webhook.md#the-event-bus",))
 
 
 def _stream_volumes(bus: Object) -> list[Object]:

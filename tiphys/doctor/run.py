@@ -68,6 +68,7 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
     if sources:
         yield from check_events.pods(events)
         yield from check_events.streams(events)
+        yield from check_events.stream_limit(events)
         yield from check_events.check(kube)
         yield from check_alerts.check(kube, objects)
     yield from check_overlays.check(kube, objects)

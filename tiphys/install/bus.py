@@ -1,9 +1,9 @@
-"""Replaces the EventBus, or only its StatefulSet, if an install changes its volumes or replicas.
+"""Replaces the EventBus, or only its StatefulSet, if an install changes its volumes, replicas or size limit.
 
 Argo Events updates a bus's StatefulSet in place, but Kubernetes does not allow its volume claim templates to change.
 The bus's configuration would still be updated, and the bus would fail at its next start (Argo Events 1.9.11,
 pkg/reconciler/eventbus/installer/jetstream.go: createConfigMap, createStatefulSet). Existing streams also keep
-their number of replicas.
+their number of replicas and their size limit (pkg/eventbus/jetstream/base/jetstream.go: CreateStream).
 """
 
 from __future__ import annotations
@@ -50,14 +50,14 @@ class Replacement:
                 "unavailable until the bus is up."
             )
         return (
-            f"{display_name(self.bus)} {would_be} replaced, because the volumes and replicas of\n"
-            "a running bus cannot be changed. Queued events are lost, and the webhook is\n"
+            f"{display_name(self.bus)} {would_be} replaced, because the volumes, replicas and size limit\n"
+            "of a running bus cannot be changed. Queued events are lost, and the webhook is\n"
             "unavailable until the new bus is up."
         )
 
 
 def find_replacement(kube: Kube, plan: Plan) -> Replacement | None:
-    """Return the EventBus that must be replaced because the install would change its volumes or replicas, or None.
+    """Return the EventBus that must be replaced because it cannot be changed in place, or None.
 
     Raises:
         ToolError: EventSources or Sensors that do not belong to Tiphys also use the bus.
@@ -66,7 +66,8 @@ def find_replacement(kube: Kube, plan: Plan) -> Replacement | None:
         if change.wanted["kind"] != "EventBus" or change.before is None or not change.after:
             continue
         same_replicas = _replicas(change.before) == _replicas(change.after)
-        if same_replicas and not _volume_differs(kube, change.before, _requested_volume(change.after)):
+        same_pods = same_replicas and not _volume_differs(kube, change.before, _requested_volume(change.after))
+        if same_pods and _has_limit(change.before) >= _has_limit(change.after):
             continue
         name = change.wanted["metadata"]["name"]
         connected = [
@@ -78,6 +79,8 @@ def find_replacement(kube: Kube, plan: Plan) -> Replacement | None:
         if same_replicas and (stateful_set := _without_volumes(kube, name)):
             return Replacement(change.before, connected, stateful_set)
         if others := [display_name(client) for client in connected if not applyset.is_member(client, kube.namespace)]:
+            if same_pods:
+                continue  # The limit must not block an upgrade. `tiphys doctor` reports that it is missing.
             raise ToolError(
                 f"{change.name} must be replaced to change its volumes or replicas, but it is also used by "
                 f"{', '.join(others)}. Argo Events does not delete a bus that is in use. Nothing was changed. Delete "
@@ -129,6 +132,10 @@ def needs_default_class(objects: list[Object]) -> bool:
     """Return whether `objects` include an EventBus whose volumes use the default storage class."""
     volumes = [_requested_volume(item) for item in objects if item["kind"] == "EventBus"]
     return any(volume and not volume[1] for volume in volumes)
+
+
+def _has_limit(bus: Object) -> bool:
+    return "maxBytes" in (bus["spec"].get("jetstream") or {}).get("streamConfig", "")
 
 
 def _replicas(bus: Object) -> int:

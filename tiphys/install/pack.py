@@ -173,7 +173,7 @@ def load(options: InstallOptions, namespace: str) -> Pack:
             _set_address(manifest, options)
             if has_tls:
                 manifest["metadata"]["annotations"] |= _TO_TLS[manifest["spec"]["ingressClassName"]]
-        if manifest["kind"] in ("EventSource", "Sensor") and manifest["metadata"]["name"] == GITHUB:
+        if manifest["kind"] in ("EventSource", "Sensor") and manifest["metadata"]["name"].partition("-")[0] == GITHUB:
             _set_repository(manifest, options.repository)
         if manifest["kind"] == "NetworkPolicy" and options.s3_port:
             _open_port(manifest, options.s3_port)

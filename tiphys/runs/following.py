@@ -38,8 +38,11 @@ from tiphys.runs.nodes import (
     waits_for,
 )
 from tiphys.runs.step_messages import StepMessages
+from tiphys.runs.undelivered import require_no_letter
 
 POLL_SECONDS = 0.4
+LETTER_SECONDS = 3.0
+"""Time before a dead letter explains a missing run. A corrected event may have reused the key of a rejected one."""
 FAILED = ("Failed", "Error")
 DONE = (*OVER, "Skipped", "Omitted")
 OUTAGE_SECONDS = 60.0
@@ -97,6 +100,8 @@ def follow(cluster: Cluster, name: str, *, timeout: float | None, appear: float 
             except NotFound:
                 if workflow is not None:
                     raise ToolError(f"run {name} was deleted before it ended") from None
+                if elapsed > min(appear, LETTER_SECONDS):
+                    require_no_letter(cluster, name)
                 if elapsed > appear:
                     raise
             except Unreachable:

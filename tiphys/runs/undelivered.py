@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
-from steps.runbooks.reap.dead_letters import LABEL, DeadLetter, matches_run, read
+from steps.core.report.text import wrapped
+from steps.runbooks.reap.dead_letters import DROPPED, LABEL, DeadLetter, dropped_count, matches_run, read
 from tiphys.clients.cluster import ARGO, Cluster, path_to
+from tiphys.errors import Forbidden, NotFound, ToolError, Unreachable
 from tiphys.runs.printed import submit_command
 
 
@@ -22,18 +25,44 @@ def dead_letters(cluster: Cluster, namespace: str = "") -> list[DeadLetter]:
     return sorted(lost, key=lambda item: (item.since, item.name))
 
 
+def require_no_letter(cluster: Cluster, run: str) -> None:
+    """Raise ToolError with the reason if the event that should have started `run` has become a dead letter."""
+    with suppress(Forbidden, Unreachable):
+        if letters := [each for each in map(read, cluster.list("configmaps", LABEL)) if each.workflow == run]:
+            letter = max(letters, key=lambda each: each.since)
+            why = f"was rejected: {letter.reason}" if letter.reason else "is valid, but the API server refused the run"
+            see = f"See `tiphys undelivered -n {cluster.namespace}`"
+            raise ToolError(_plain(f"{run} was not started. Its event of {letter.since} {why}. {see}"))
+
+
+def dropped(cluster: Cluster, *, reset: bool = False) -> int:
+    """Return the number of dead letters that were deleted because there were too many."""
+    path, count = path_to("configmaps", cluster.namespace, DROPPED), 0
+    with suppress(NotFound, Forbidden):
+        counter = cluster.call("GET", path)
+        if (count := dropped_count(counter)) and reset:
+            cluster.call("PUT", path, body=counter | {"data": {}})
+    return count
+
+
 def forget(cluster: Cluster, name: str) -> None:
     cluster.call("DELETE", path_to("configmaps", cluster.namespace, name))
 
 
 def lines(letters: Sequence[DeadLetter], namespace: str = "") -> list[str]:
-    """Format each undelivered event with its time, its template, and the command that starts its run."""
+    """Format each undelivered event with its time, its template, and the command that starts its run or its fault."""
     output = []
     for letter in letters:
         run_name = f", as {letter.workflow}" if letter.workflow else ""
         output.append(
             _plain(f"{letter.name}  {letter.since}  {letter.template} by {letter.origin or 'an event'}{run_name}")
         )
+        if letter.reason:
+            # Print no command. It would lack the rejected field, which may be a misspelled dry-run.
+            values = " ".join(f"{name}={value}" for name, value in letter.parameters.items())
+            for line in filter(None, (f"rejected: {letter.reason}", values and f"known parameters: {values}")):
+                output += wrapped(_plain(line), "    ", indent=6)
+            continue
         output.append(
             _plain(f"    {submit_command(letter.template, namespace, **letter.parameters)}").removesuffix(" --wait")
         )

@@ -75,7 +75,7 @@
   {{- $replicas := dig "replicas" 1 $given | int }}
   {{- if gt $replicas 1 }}
     {{- $_ := set $bus "replicas" $replicas }}
-    {{- $_ := set $bus "streamConfig" (printf "replicas: %d\n" $replicas) }}
+    {{- $_ := set $bus "streamConfig" (replace "replicas: 1" (printf "replicas: %d" $replicas) $bus.streamConfig) }}
     {{- $selector := dict "matchLabels" (dict "eventbus-name" "default") }}
     {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector }}
     {{- $rules := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term)) }}

@@ -1,4 +1,4 @@
-"""Dead letters: ConfigMaps that record the events for which the Sensor could not create a run.
+"""Dead letters: ConfigMaps that record the events that the Sensor rejected, or whose run it could not create.
 
 Argo Events also writes a dead letter for a duplicate event, because it treats the API server's "already exists"
 response as a failure. The `reap` step deletes the dead letters of such duplicates.
@@ -16,6 +16,8 @@ from steps.orchestration.manifest import arguments_of
 
 LABEL = "tiphys.dev/undelivered"
 """Label that marks a ConfigMap as a dead letter. Its value is the origin of the event."""
+DROPPED = "tiphys-dropped-events"
+"""ConfigMap whose key `count` is the number of dead letters that `reap` has deleted because of its limits."""
 
 
 @dataclass(frozen=True)
@@ -29,6 +31,7 @@ class DeadLetter:
         workflow: The requested run name. Empty if the API server was to generate one.
         parameters: The event's parameters, as strings.
         arguments: All parameters of the run, including defaults. None if they cannot be parsed.
+        reason: Why the event was rejected. It is empty for a valid event.
     """
 
     name: str
@@ -38,6 +41,7 @@ class DeadLetter:
     workflow: str
     parameters: Mapping[str, str]
     arguments: Mapping[str, str] | None
+    reason: str = ""
 
 
 def read(config_map: Mapping[str, Any]) -> DeadLetter:
@@ -55,7 +59,13 @@ def read(config_map: Mapping[str, Any]) -> DeadLetter:
         str(data.get("workflow") or ""),
         parameters or {},
         None if parameters is None or defaults is None else {**defaults, **parameters},
+        str(data.get("reason") or ""),
     )
+
+
+def dropped_count(config_map: Mapping[str, Any] | None) -> int:
+    count = str(((config_map or {}).get("data") or {}).get("count"))
+    return int(count) if count.isdecimal() else 0
 
 
 def matches_run(letter: DeadLetter, workflow: Mapping[str, Any]) -> bool:
@@ -66,6 +76,7 @@ def matches_run(letter: DeadLetter, workflow: Mapping[str, Any]) -> bool:
     spec = workflow.get("spec") or {}
     return (
         bool(letter.workflow)
+        and not letter.reason
         and workflow["metadata"]["name"] == letter.workflow
         and (spec.get("workflowTemplateRef") or {}).get("name") == letter.template
         and arguments_of(workflow) == letter.arguments

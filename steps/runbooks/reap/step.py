@@ -5,6 +5,7 @@ Leftovers occur because Argo's Terminate skips exit handlers, and because pods c
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -16,6 +17,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.cordon import Cordon
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.pods import name_of
+from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.kube.workflows import OVER, phase_of
 from steps.clients.mysql.connection import Connection
 from steps.cluster import client
@@ -47,10 +49,9 @@ A stuck deletion must not delay the other cleanups. The next run of reap retries
 """
 
 MAX_DEAD_LETTERS = 500
-"""Maximum number of dead letters (records of events that started no run) to keep. The oldest are deleted first.
-
-Without a limit, a flood of rejected events could fill etcd.
-"""
+"""Maximum number of dead letters (records of events that started no run) to keep. The oldest are deleted first."""
+MAX_REJECTED = 200
+"""The same for rejected events. They have their own limit, so that a flood cannot displace a valid event."""
 
 PODS_TIMEOUT = 45.0
 """Timeout for the pods of finished runs to terminate. It exceeds their grace period of 30 s."""
@@ -167,6 +168,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
             # A journal entry that another runbook wrote is still needed to roll that runbook back.
             if (left := journal.find(kube, workflow)) and left.lock.operation == scratch_cluster.NAME:
                 journal.remove(kube, workflow)
+    remaining_letters = _prune_letters(kube, letters, runs, errors)
     for name, lock in slow.items():
         with errors.collect(cluster=name, workflow=lock.workflow, fault=lock.operation):
             current_cluster = kube.find_cluster(name)
@@ -174,24 +176,42 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
                 log("leftover-found", cluster=name, workflow=lock.workflow, fault=lock.operation)
                 rollback.roll_back(kube, current_cluster, lock)
                 count += 1
-    remaining_letters = 0
+    errors.raise_first()
+    return ReapOutputs(count, remaining_letters)
+
+
+def _prune_letters(
+    kube: Kube, letters: list[dead_letters.DeadLetter], runs: list[Object], errors: ErrorCollector
+) -> int:
+    """Delete the dead letters of duplicates and those above the limits, and return the number that remain."""
+    kept, dropped = Counter[bool](), 0
     for letter in sorted(letters, key=lambda item: (item.since, item.name), reverse=True):
+        is_rejected = bool(letter.reason)
+        limit = MAX_REJECTED if is_rejected else MAX_DEAD_LETTERS
+        request = {"letter": letter.name, "template": letter.template, "parameters": dict(letter.parameters)}
         with errors.collect(letter=letter.name):
             if any(dead_letters.matches_run(letter, run) for run in runs):
                 log(
                     "dead-letter-removed", letter=letter.name, workflow=letter.workflow, why="the event was a duplicate"
                 )
                 _delete_letter(kube, letter.name)
-                continue
-            request = {"letter": letter.name, "template": letter.template, "parameters": dict(letter.parameters)}
-            if remaining_letters < MAX_DEAD_LETTERS:
-                remaining_letters += 1
+            elif kept[is_rejected] < limit:
+                kept[is_rejected] += 1
                 log("dead-letter-found", **request)
             else:
-                log("dead-letter-dropped", **request, why=f"only the newest {MAX_DEAD_LETTERS} are kept")
-                _delete_letter(kube, letter.name)
-    errors.raise_first()
-    return ReapOutputs(count, remaining_letters)
+                log("dead-letter-dropped", **request, why=f"only the newest {limit} are kept")
+                dropped += _delete_letter(kube, letter.name)
+
+    def add_to_count() -> None:
+        if dropped and (counter := kube.find("configmaps", dead_letters.DROPPED)):
+            patch = {"data": {"count": str(dead_letters.dropped_count(counter) + dropped)}}
+            kube.patch(
+                "configmaps", dead_letters.DROPPED, patch, resource_version=counter["metadata"]["resourceVersion"]
+            )
+
+    with errors.collect(what="count of dropped events"):
+        retry_on_conflict(add_to_count, f"ConfigMap {dead_letters.DROPPED} could not be written")
+    return kept.total()
 
 
 def _is_slow(lock: ClusterLock) -> bool:
@@ -212,9 +232,11 @@ def _visible_cordons(kube: Kube) -> list[tuple[str, Cordon]]:
         return []
 
 
-def _delete_letter(kube: Kube, letter: str) -> None:
+def _delete_letter(kube: Kube, letter: str) -> bool:
     with suppress(NotFound):  # Another run may already have deleted this ConfigMap.
         kube.delete("configmaps", letter)
+        return True
+    return False
 
 
 class ErrorCollector:

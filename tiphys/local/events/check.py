@@ -46,6 +46,11 @@ def environment(spec: dict[str, Any]) -> list[dict[str, Any]]:
     return ((spec.get("template") or {}).get("container") or {}).get("env") or []
 
 
+def alternatives(trigger: dict[str, Any]) -> list[str]:
+    """Return the names of the dependencies of which each one fires a trigger."""
+    return [name.strip() for name in str((trigger.get("template") or {}).get("conditions")).split("||")]
+
+
 def _missing(path: str, values: dict[str, Any], needed: tuple[str, ...]) -> list[str]:
     return [f"{path}.{name}: missing; expected a string" for name in needed if not isinstance(values.get(name), str)]
 
@@ -149,11 +154,12 @@ def _trigger(path: str, trigger: dict[str, Any], dependencies: set[str]) -> list
     errors += _retries(f"{path}.retryStrategy", trigger.get("retryStrategy"))
     errors += _rate(f"{path}.rateLimit", trigger.get("rateLimit"))
     template = trigger.get("template") or {}
-    is_patch = (template.get("k8s") or {}).get("operation") == "patch"
-    errors += _template(f"{path}.template", template, *(("ConfigMap", "patch") if is_patch else ("Workflow",)))
-    conditions = (trigger.get("template") or {}).get("conditions")
-    if conditions not in dependencies:
-        errors.append(f"{path}.template.conditions: {conditions!r}; expected the name of one dependency")
+    k8s = template.get("k8s") or {}
+    operation = "patch" if k8s.get("operation") == "patch" else "create"
+    is_config_map = operation == "patch" or ((k8s.get("source") or {}).get("resource") or {}).get("kind") == "ConfigMap"
+    errors += _template(f"{path}.template", template, "ConfigMap" if is_config_map else "Workflow", operation)
+    if not dependencies.issuperset(alternatives(trigger)):
+        errors.append(f"{path}.template.conditions: {template.get('conditions')!r}; expected dependencies joined by ||")
     dlq_trigger, path = trigger.get("dlqTrigger"), f"{path}.dlqTrigger"
     if dlq_trigger is None:
         return errors

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import hmac
+import json
 import logging
+from contextlib import suppress
 from http import HTTPStatus
 from typing import Any
 
@@ -15,7 +17,13 @@ from tiphys.local.api.errors import ApiError, NotFound
 from tiphys.local.events import bodies, github
 from tiphys.local.events.routes import Directory, Endpoint
 from tiphys.local.events.store import Store, StoreError, fingerprint
-from tiphys.local.events.triggers import EventIgnored, EventRefused, TriggeredWorkflow, trigger_workflows
+from tiphys.local.events.triggers import (
+    EventIgnored,
+    EventRefused,
+    TriggeredWorkflow,
+    trigger_letters,
+    trigger_workflows,
+)
 from tiphys.local.events.worker import Worker
 from tiphys.runs.arguments import parameter_errors
 
@@ -74,6 +82,7 @@ class Gateway:
         if request.method != "POST":
             message = f"method {request.method} is not allowed; POST a JSON object with the runbook's parameters"
             raise HttpProblem(HTTPStatus.METHOD_NOT_ALLOWED, message, {"Allow": "POST"})
+        body = b""
         try:
             body = await self._body(request, endpoint)
             if endpoint.is_github:
@@ -82,6 +91,9 @@ class Gateway:
             else:
                 event = {"header": _headers(request), "body": bodies.parse(body)}
         except bodies.InvalidBody as error:
+            # Argo Events accepts any JSON value, such as a list.
+            with suppress(ValueError, RecursionError, OverflowError):
+                self._reject(endpoint, {"header": _headers(request), "body": json.loads(body)})
             raise HttpProblem(error.status, str(error)) from error
         if endpoint.metadata:
             event["metadata"] = endpoint.metadata
@@ -153,9 +165,10 @@ class Gateway:
         sensors = self._directory.sensors(endpoint.namespace)
         try:
             triggered = trigger_workflows(sensors, endpoint.source, endpoint.event, event)
-        except EventIgnored:
-            raise
         except EventRefused as refusal:
+            self._reject(endpoint, event)
+            if isinstance(refusal, EventIgnored):
+                raise
             sensor_errors = self._directory.faults(endpoint.namespace)
             if sensor_errors and "no Sensor listens" in refusal.reason:
                 raise HttpProblem(
@@ -167,6 +180,11 @@ class Gateway:
         return (
             {**results[0], "workflows": [result["workflow"] for result in results]} if len(results) > 1 else results[0]
         )
+
+    def _reject(self, endpoint: Endpoint, event: dict[str, Any]) -> None:
+        sensors = self._directory.sensors(endpoint.namespace)
+        for letter in trigger_letters(sensors, endpoint.source, endpoint.event, event):
+            self._worker.write_letter(endpoint.event, letter.workflow, letter.delivery)
 
     async def _start(self, triggered: TriggeredWorkflow) -> dict[str, Any]:
         """Store a Workflow, or report it as a duplicate if it has already been stored or created."""

@@ -9,11 +9,12 @@ from __future__ import annotations
 import copy
 import json
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
 from steps.clients.kube.api import Object
-from tiphys.local.events.check import environment
+from tiphys.local.events.check import alternatives, environment
 from tiphys.local.events.lua import ScriptError, run
 from tiphys.local.events.paths import PathError, as_text, look_up, set_value
 
@@ -63,12 +64,11 @@ def trigger_workflows(sensors: list[Object], source: str, name: str, event: Obje
     """
     triggered, reasons, listening = [], [], False
     for sensor in sensors:
-        variables = {variable["name"]: variable.get("value", "") for variable in environment(sensor["spec"])}
         for dependency, trigger in _listening(sensor, source, name):
             listening = True
             try:
-                if (filtered_event := _filter_event(dependency, event, variables)) is not None:
-                    triggered.append(_build(sensor, trigger, filtered_event))
+                if (filtered_event := _filter_event(dependency, event, _variables(sensor))) is not None:
+                    triggered.append(_build(sensor, trigger, {dependency["name"]: filtered_event}))
             except EventRefused as refusal:
                 reasons.append(refusal.reason)
     if triggered:
@@ -83,23 +83,38 @@ def trigger_workflows(sensors: list[Object], source: str, name: str, event: Obje
 def trigger_patches(sensors: list[Object], source: str, name: str, event: Object) -> list[Object]:
     """Return the ConfigMap patches that an event triggers. Only resource events can trigger them."""
     return [
-        _resource(sensor, trigger["template"], event)
+        _resource(sensor, trigger["template"], {dependency["name"]: event})
         for sensor in sensors
-        for dependency, trigger in _listening(sensor, source, name, "patch")
+        for dependency, trigger in _listening(sensor, source, name, ("patch", "ConfigMap"))
         if _filter_event(dependency, event, {}) is not None
     ]
 
 
-def _listening(sensor: Object, source: str, name: str, operation: str = "create") -> Iterator[tuple[Object, Object]]:
+def trigger_letters(sensors: list[Object], source: str, name: str, event: Object) -> Iterator[TriggeredWorkflow]:
+    """Yield the dead letters of a rejected event. The ConfigMap is in the field `workflow`."""
+    for sensor in sensors:
+        for dependency, trigger in _listening(sensor, source, name, ("create", "ConfigMap")):
+            with suppress(EventRefused):
+                if (result := _filter_event(dependency, event, _variables(sensor))) is not None:
+                    yield _build(sensor, trigger, {dependency["name"]: result})
+
+
+def _variables(sensor: Object) -> dict[str, str]:
+    return {variable["name"]: variable.get("value", "") for variable in environment(sensor["spec"])}
+
+
+def _listening(
+    sensor: Object, source: str, name: str, action: tuple[str, str] = ("create", "Workflow")
+) -> Iterator[tuple[Object, Object]]:
     dependencies = {
         dependency["name"]: dependency
         for dependency in sensor["spec"]["dependencies"]
         if (dependency["eventSourceName"], dependency["eventName"]) == (source, name)
     }
     for trigger in sensor["spec"]["triggers"]:
-        is_wanted = trigger["template"]["k8s"].get("operation", "create") == operation
-        if is_wanted and (dependency := dependencies.get(trigger["template"]["conditions"])):
-            yield dependency, trigger
+        k8s = trigger["template"]["k8s"]
+        if (k8s.get("operation", "create"), k8s["source"]["resource"]["kind"]) == action:
+            yield from ((dependencies[each], trigger) for each in alternatives(trigger) if each in dependencies)
 
 
 def _filter_event(dependency: Object, event: Object, variables: Mapping[str, str]) -> Object | None:
@@ -120,20 +135,23 @@ def _filter_event(dependency: Object, event: Object, variables: Mapping[str, str
     return event
 
 
-def _build(sensor: Object, trigger: Object, event: Object) -> TriggeredWorkflow:
-    workflow, dead_letter = _resource(sensor, trigger["template"], event), None
+def _build(sensor: Object, trigger: Object, events: Mapping[str, Object]) -> TriggeredWorkflow:
+    workflow, dead_letter = _resource(sensor, trigger["template"], events), None
     delivery: Object = {name: trigger[name] for name in ("retryStrategy", "rateLimit") if name in trigger}
     if dlq_trigger := trigger.get("dlqTrigger"):
-        dead_letter = _resource(sensor, dlq_trigger["template"], event)
+        dead_letter = _resource(sensor, dlq_trigger["template"], events)
         delivery["letterRetries"] = dlq_trigger.get("retryStrategy")
     return TriggeredWorkflow(sensor["metadata"]["name"], trigger["template"]["name"], workflow, dead_letter, delivery)
 
 
-def _resource(sensor: Object, template: Object, event: Object) -> Object:
-    """Build the resource of a trigger template, with its parameters filled in from the event."""
+def _resource(sensor: Object, template: Object, events: Mapping[str, Object]) -> Object:
+    """Build the resource of a trigger template, with its parameters filled in from the events by dependency."""
     resource: Object = copy.deepcopy(template["k8s"]["source"]["resource"])
     for parameter in template["k8s"].get("parameters") or []:
-        value: Any = _resolve(parameter["src"], event)
+        event = events.get(parameter["src"].get("dependencyName"))
+        if event is None and "value" not in parameter["src"]:
+            continue
+        value: Any = _resolve(parameter["src"], event or {})
         if (operation := parameter.get("operation")) in ("append", "prepend"):
             try:
                 existing = as_text(look_up(resource, parameter["dest"]))
@@ -171,5 +189,6 @@ def _resolve(source: Object, event: Object) -> Any:
             f"the event has no value at {source['dataKey']}, and the Sensor defines no default"
         ) from error
     if source.get("useRawData") and not isinstance(value, str):
-        return value
+        # Lua has only floats, which Go writes as integers if they are whole.
+        return json.loads(json.dumps(value), parse_float=lambda text: json.loads(text.removesuffix(".0")))
     return json.dumps(value) if isinstance(value, dict | list) else as_text(value)

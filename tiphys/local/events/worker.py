@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import logging
+import secrets
 import time
 from dataclasses import dataclass
 from functools import partial
@@ -25,6 +26,8 @@ log = logging.getLogger(__name__)
 
 AT_ONCE = 8
 """Maximum number of concurrent create requests."""
+BUS_MESSAGES = 50_000
+"""The number of events that Argo Events keeps by default."""
 FIRST_PAUSE, LONGEST_PAUSE = 0.1, 15.0
 """Initial and maximum delay between attempts to create a Workflow, in seconds."""
 
@@ -56,6 +59,21 @@ class Worker:
         self._slots = asyncio.Semaphore(AT_ONCE)
         self._busy: dict[int, asyncio.Task[None]] = {}
         self._rate_limiters: dict[tuple[str, ...], tuple[Any, RateLimiter]] = {}
+        self._letters: set[asyncio.Task[None]] = set()
+        self._routes: dict[str, asyncio.Lock] = {}
+
+    def write_letter(self, route: str, letter: dict[str, Any], delivery: dict[str, Any]) -> None:
+        """Create the dead letter of a rejected event. It waits only in memory, because the caller has the reason."""
+        letter["metadata"].setdefault("name", letter["metadata"].pop("generateName", "") + secrets.token_hex(5))
+        pending, retries = PendingWorkflow(0, letter, None, delivery), Backoff.of(delivery.get("retryStrategy"))
+
+        async def write() -> None:
+            async with self._routes.setdefault(route, asyncio.Lock()):  # The routes take turns, as in Argo Events.
+                await self._create_with_retries("configmaps", letter, pending, retries)
+
+        if len(self._letters) < BUS_MESSAGES:
+            self._letters.add(task := asyncio.create_task(write()))
+            task.add_done_callback(self._letters.discard)
 
     def wake(self) -> None:
         self._wake.set()
@@ -72,7 +90,7 @@ class Worker:
                         self._busy[pending.identity] = task
                         task.add_done_callback(partial(self._ended, pending.identity))
         finally:
-            for task in list(self._busy.values()):
+            for task in [*self._busy.values(), *self._letters]:
                 task.cancel()
 
     def _ended(self, identity: int, task: asyncio.Task[None]) -> None:
