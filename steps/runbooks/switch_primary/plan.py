@@ -25,6 +25,7 @@ class Candidate:
         queue: Number of transactions that the member has received but not applied.
         node: Name of the node that runs the member's pod.
         obstacles: Reasons why the member should not become the primary.
+        is_last_resort: Whether an autoscaler may remove the node later.
     """
 
     member: Member
@@ -32,6 +33,7 @@ class Candidate:
     queue: int = 0
     node: str = ""
     obstacles: tuple[str, ...] = ()
+    is_last_resort: bool = False
 
     @property
     def pod(self) -> str:
@@ -41,6 +43,7 @@ class Candidate:
     def __str__(self) -> str:
         description = f"weight {'unknown' if self.weight is None else self.weight}, applier queue {self.queue}"
         description += f", node {self.node}" if self.node else ""
+        description += ", which an autoscaler may remove" if self.is_last_resort else ""
         return "; ".join([description, *self.obstacles])
 
 
@@ -151,6 +154,7 @@ def _best_candidate(candidates: Sequence[Candidate]) -> Candidate:
             "Refused, nothing was changed: no member is eligible to become the primary. "
             f"{descriptions or 'There is no other member'}. Repair a member, or choose an ONLINE member with to=POD."
         )
+    eligible = [candidate for candidate in eligible if not candidate.is_last_resort] or eligible
     best = choose_primary(
         [candidate.member for candidate in eligible],
         {candidate.member.pod: candidate.weight for candidate in eligible if candidate.weight is not None},

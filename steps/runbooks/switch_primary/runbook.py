@@ -12,7 +12,7 @@ RUNBOOK = Declaration(
     cures=True,
     work_tables=True,
     dry_run=PREFLIGHT,
-    webhook=("cluster", "to", "measure", "transaction-seconds", "timeout-seconds", "dry-run"),
+    webhook=("cluster", "to", "measure", "transaction-seconds", "timeout-seconds", "dry-run", "off-node"),
 )
 
 STEPS = {

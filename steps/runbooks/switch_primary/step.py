@@ -9,8 +9,7 @@ from dataclasses import dataclass
 
 import click
 
-from steps.clients.kube.api import Object
-from steps.clients.kube.errors import Forbidden, NotFound
+from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.pods import is_ready, name_of, why_not_ready
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials
 from steps.cluster import options as shared
@@ -22,7 +21,7 @@ from steps.cluster.restarts.soundness import DIVERGENCE, switch_refusals, unsoun
 from steps.cluster.topology import read_topology
 from steps.cluster.waiting import ClusterSnapshot
 from steps.core.declare import option_field, parameter, step
-from steps.core.errors import BadParameters, StepError, TimedOut
+from steps.core.errors import BadParameters, Refused, StepError, TimedOut
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import poll
@@ -32,6 +31,7 @@ from steps.drills.workload.measure import INTERVAL_SECONDS
 from steps.orchestration.frame.change import Plan
 from steps.orchestration.frame.measured import MeasuredChange
 from steps.orchestration.measured import SWITCH, measured_output
+from steps.runbooks.switch_primary.nodes import is_unneeded, node_problem
 from steps.runbooks.switch_primary.plan import Candidate, Choice, choose, group_refusals
 from steps.runbooks.switch_primary.runbook import RUNBOOK
 
@@ -75,6 +75,12 @@ class SwitchPrimaryOptions(shared.RunOptions):
         help="Loss to accept. divergence: promote the member named in to although its transactions differ from the "
         "primary's. Clients then no longer see the rows that it lacks. Cannot be set through a webhook.",
     )
+    off_node: str | None = option_field(
+        type=OBJECT_NAME,
+        default=None,
+        help="Node that is about to be drained. The primary moves to another node if it is on this one. Otherwise the "
+        "run succeeds without a change.",
+    )
 
 
 @dataclass(frozen=True)
@@ -104,6 +110,15 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs]):
         topology = self.snapshot.topology
         saved = self.interrupted.previous_state if self.interrupted else {}
         self.old_primary: str = saved.get("from") or (topology.primary.pod if topology.primary else "")
+        on_node, warnings = self._pods_on_node()
+        if options.off_node and not saved and topology.primary and self.old_primary not in on_node:
+            self.measures, self.new_primary = False, self.old_primary
+            text = (
+                f"{self.cluster}: the primary {self.old_primary} is not on node {options.off_node}; nothing was changed"
+            )
+            return Plan(nothing_to_do="\n  warning: ".join([text, *warnings]), warnings=warnings)
+        if options.to in on_node:
+            return Plan(refusals=[f"{options.to} is on node {options.off_node}: name another member, or omit to"])
         if (refusals := group_refusals(topology)) or self.lock_refusals():
             return Plan(refusals=refusals)
         target = saved.get("to") or options.to
@@ -112,7 +127,8 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs]):
         if not accepted and (refusals := switch_refusals(options.namespace, self.cluster, contenders, unsound)):
             return Plan(refusals=refusals)
 
-        self.choice = choice = choose(topology, candidates(self.kube, self.snapshot, self.credentials, unsound), target)
+        avoided = dict.fromkeys(on_node, f"is on node {options.off_node} too") | unsound
+        self.choice = choice = choose(topology, candidates(self.kube, self.snapshot, self.credentials, avoided), target)
         self.new_primary = new = choice.new.pod
         log("plan-made", cluster=self.cluster, old=choice.old.pod, new=new, why=choice.why, seen=choice.comparison)
         if not choice.is_needed:
@@ -126,11 +142,25 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs]):
         action = f"This would switch the primary of {self.cluster} from {self.old_primary} to {new}"
         return Plan(
             text="\n".join([action, *_reasons(choice)]),
-            warnings=choice.warnings,
+            warnings=[*choice.warnings, *warnings],
             scope=scope,
             state={"from": self.old_primary, "to": new},
             seconds=600 + 2 * options.timeout_seconds + options.transaction_seconds,
         )
+
+    def _pods_on_node(self) -> tuple[list[str], list[str]]:
+        """Return the servers on `off_node`, and a warning if nodes cannot be read. Raise Refused if it is unknown."""
+        if not (name := self.options.off_node):
+            return [], []
+        nodes = {name_of(pod): pod["spec"].get("nodeName") for pod in self.snapshot.servers}
+        pods = [pod for pod, node in nodes.items() if node == name]
+        try:
+            if self.kube.find("nodes", name) is None and not pods:
+                used = ", ".join(sorted(set(filter(None, nodes.values()))))
+                raise Refused.because([f"there is no node {name}: correct off-node. The servers are on {used}"])
+        except Forbidden:
+            return pods, [f"nodes cannot be read, so it is unknown whether {name} exists and which nodes are cordoned"]
+        return pods, []
 
     def apply(self) -> None:
         self.started = time.monotonic()
@@ -238,36 +268,8 @@ def candidates(
             obstacles.append(problem)
         weight = weights.get(member.pod)
         queue = queued.get(member.id, 0)
-        result.append(Candidate(member, weight, queue, node, tuple(obstacles)))
+        result.append(Candidate(member, weight, queue, node, tuple(obstacles), is_unneeded(kube, node)))
     return result
-
-
-def node_problem(kube: Kube, name: str) -> str:
-    """Return the reason why the primary should not run on a node.
-
-    The result is empty if the node is suitable, or if the step is not permitted to read nodes.
-    """
-    if not name:
-        return ""
-    try:
-        node = kube.get("nodes", name)
-    except NotFound:
-        return f"its node {name} no longer exists"
-    except Forbidden as error:
-        log("node-read-failed", why=str(error))
-        return ""
-    if node.get("spec", {}).get("unschedulable"):
-        return f"its node {name} is cordoned, so it may soon be drained"
-    conditions: list[Object] = (node.get("status") or {}).get("conditions") or []
-    ready: Object = next((condition for condition in conditions if condition.get("type") == "Ready"), {})
-    if ready.get("status") != "True":
-        return f"its node {name} is not Ready: {ready.get('message') or ready.get('reason') or 'no reason given'}"
-    problems = [
-        str(condition["type"])
-        for condition in conditions
-        if condition.get("type") != "Ready" and condition.get("status") == "True"
-    ]
-    return f"its node {name} has {', '.join(problems)}" if problems else ""
 
 
 def _reasons(choice: Choice) -> list[str]:
