@@ -14,7 +14,7 @@ def build() -> CronWorkflow:
         template="reap-once",
         schedule="*/5 * * * *",
         title="Reap",
-        description="Cleans up after interrupted runs, and sends notifications.",
+        description="Cleans up after interrupted runs, sends notifications, and starts per-cluster backups.",
         starting_deadline_seconds=120,
         successful_jobs_history_limit=1,
         failed_jobs_history_limit=3,

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.workflows import instance_labels, nodes_of
+from steps.clients.kube.workflows import instance_labels, is_over, nodes_of
 from steps.core.parameters import spelling
 
 TRIGGER_LABEL, CLUSTER_LABEL, TEMPLATE_LABEL = "tiphys.dev/trigger", "tiphys.dev/cluster", "tiphys.dev/template"
@@ -48,6 +48,16 @@ def arguments_of(run: Mapping[str, Any]) -> dict[str, str]:
 
 def is_dry_run(arguments: Mapping[str, object]) -> bool:
     return spelling.normalize("boolean", str(arguments.get("dry-run"))) == "true"
+
+
+def template_of(run: Object) -> str:
+    return str(((run.get("spec") or {}).get("workflowTemplateRef") or {}).get("name") or "")
+
+
+def unfinished_runs(runs: Iterable[Object], cluster: str) -> list[Object]:
+    """Return a cluster's runs that have not ended, except for dry runs."""
+    own = [run for run in runs if not is_over(run) and arguments_of(run).get("cluster") == cluster]
+    return [run for run in own if not is_dry_run(arguments_of(run))]
 
 
 def step_nodes(run: Object) -> list[Object]:

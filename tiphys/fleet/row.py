@@ -29,6 +29,7 @@ class Row:
     Attributes:
         unknown: Names of the fields that could not be read. In any other field, None means that nothing was found.
         notes: Explanations for unknown values and for problems.
+        next_backup: The next time of the cluster's own backup schedule, if it has one.
     """
 
     namespace: str
@@ -40,6 +41,7 @@ class Row:
     drill: Result | None = None
     unknown: set[str] = field(default_factory=set)
     notes: list[str] = field(default_factory=list)
+    next_backup: datetime | None = None
 
     def mark_unknown(self, reason: object, *fields: str) -> None:
         self.unknown.update(fields)
@@ -60,6 +62,7 @@ class Row:
             "health": _values(self.health, "status", "run"),
             **{name: UNKNOWN if name in self.unknown else value for name, value in details.items()},
             "notes": list(dict.fromkeys(self.notes)),
+            **({"next_backup": _iso(self.next_backup)} if self.next_backup else {}),
         }
 
 

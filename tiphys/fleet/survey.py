@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 from steps.clients.kube.api import Object
 from steps.cluster.health.declared import judge_declaration
 from steps.cluster.health.finding import OK, UNKNOWN
+from steps.cluster.policy.backup_schedule import schedule_of
 from steps.cluster.policy.declared import CONFIG_MAP
 from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.core.errors import StepError
@@ -82,6 +83,8 @@ def _row(namespace: Namespace, name: str, resource: Object | None, buckets: Buck
         if note and not (isinstance(namespace.runs, str) and row.health.outcome == UNKNOWN):
             row.notes.append(note)
         row.notes += [finding.seen for finding in judge_declaration(namespace.declarations, InnoDBCluster(resource))]
+        if schedule := schedule_of(namespace.declarations.apply(InnoDBCluster(resource))):
+            row.next_backup = next(schedule.times(now))
     if isinstance(namespace.runs, str):
         row.mark_unknown(namespace.runs, "drill")
     row.drill = last_drill(name, runs)

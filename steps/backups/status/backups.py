@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from steps.backups.status.max_age import BACKUP_DUE_HOURS
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
+from steps.cluster.policy.backup_schedule import backup_limit
 from steps.cluster.policy.production import is_production
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
 from steps.core.advice import Advice, manual, submit
@@ -101,7 +102,13 @@ def backup_status(cluster: Cluster, catalog: Catalog | str, limit: timedelta = B
     age = now - cluster.created_at if cluster["metadata"].get("creationTimestamp") else timedelta(0)
     backups, production = labels.get(BACKUPS_LABEL) == "on", is_production(labels)
     status = BackupStatus(
-        backups, production, age, limit=limit, at=now, cluster=cluster.name, namespace=cluster.namespace
+        backups,
+        production,
+        age,
+        limit=backup_limit(cluster, now, limit),
+        at=now,
+        cluster=cluster.name,
+        namespace=cluster.namespace,
     )
     if isinstance(catalog, str):
         return replace(status, error=catalog)
@@ -154,15 +161,15 @@ def _judge_omitted_views(status: BackupStatus) -> list[Finding]:
 
 def _judge_age(status: BackupStatus) -> Finding:
     age = status.age if status.newest is None else status.newest
-    summary = f"{status.name}, {_format_age(age)} old" if status.newest is not None else "no finished backup"
+    summary = f"{status.name}, {format_age(age)} old" if status.newest is not None else "no finished backup"
     if age <= status.limit:
         return Finding("backups", OK, summary if status.newest is not None else "none yet: the cluster is new")
     return Finding(
         "backups",
         CRITICAL if age > status.limit * (BACKUP_OVERDUE / BACKUP_DUE) else WARNING,
-        f"no finished backup in the last {_format_age(status.limit)}: {summary}",
-        f"data written in the last {_format_age(age)} can be lost",
-        advice=status.catch_up("backup", f"The last {_format_age(age)} of writes are in no backup."),
+        f"no finished backup in the last {format_age(status.limit)}: {summary}",
+        f"data written in the last {format_age(age)} can be lost",
+        advice=status.catch_up("backup", f"The last {format_age(age)} of writes are in no backup."),
     )
 
 
@@ -170,8 +177,8 @@ def _judge_verification(status: BackupStatus) -> list[Finding]:
     if status.newest is None or (status.proven is None and status.age <= VERIFICATION_DUE):
         return []
     if status.proven is not None and status.proven <= VERIFICATION_DUE:
-        return [Finding("verification", OK, f"a backup passed verification {_format_age(status.proven)} ago")]
-    last_pass = "never" if status.proven is None else f"{_format_age(status.proven)} ago"
+        return [Finding("verification", OK, f"a backup passed verification {format_age(status.proven)} ago")]
+    last_pass = "never" if status.proven is None else f"{format_age(status.proven)} ago"
     return [
         Finding(
             "verification",
@@ -183,6 +190,8 @@ def _judge_verification(status: BackupStatus) -> list[Finding]:
     ]
 
 
-def _format_age(time: timedelta) -> str:
+def format_age(time: timedelta) -> str:
     hours = time.total_seconds() / 3600
+    if hours < 2:
+        return f"{hours * 60:.0f} min"
     return f"{hours:.0f} h" if hours < 72 else f"{hours / 24:.0f} days"

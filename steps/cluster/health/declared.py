@@ -1,4 +1,4 @@
-"""Health checks for the clusters that are declared in the ConfigMap tiphys-clusters."""
+"""Health checks for a cluster's annotations, and for its entry in the ConfigMap tiphys-clusters."""
 
 from __future__ import annotations
 
@@ -6,10 +6,12 @@ from collections.abc import Sequence
 
 from steps.clients.kube.kubectl import kubectl
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
-from steps.cluster.policy.declaration import PROTECTED
+from steps.cluster.policy.backup_schedule import BackupSchedule
+from steps.cluster.policy.declaration import BACKUP_SCHEDULE, PROTECTED
 from steps.cluster.policy.declared import CONFIG_MAP, Declarations
 from steps.cluster.policy.production import is_production
 from steps.cluster.resource import Cluster
+from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
 
 CHECK = "declaration"
 
@@ -20,7 +22,7 @@ def judge_declaration(declarations: Declarations, cluster: Cluster) -> list[Find
     `cluster` must be the InnoDBCluster as Kubernetes stores it, before the entry's labels and annotations are merged
     in.
     """
-    findings = []
+    findings = _judge_schedule(declarations.apply(cluster))
     if problem := declarations.problem(cluster.name):
         impact = "drills and pruning are refused, and scheduled backups may not run"
         advice = "apply the Tiphys roles again" if declarations.error else f"correct ConfigMap {CONFIG_MAP}"
@@ -28,6 +30,22 @@ def judge_declaration(declarations: Declarations, cluster: Cluster) -> list[Find
     advice = f"remove the key from the cluster or from ConfigMap {CONFIG_MAP}, or make the values equal"
     conflicts = declarations.conflicts(cluster)
     return findings + [Finding(CHECK, WARNING, seen, "one of the values is ignored", advice) for seen in conflicts]
+
+
+def _judge_schedule(cluster: Cluster) -> list[Finding]:
+    if not (text := cluster.annotations.get(BACKUP_SCHEDULE, "").strip()):
+        return []
+    if cluster.labels.get(BACKUPS_LABEL) != "on":
+        seen = f"{BACKUP_SCHEDULE} is set, but the label {BACKUPS_LABEL} is not on"
+        return [
+            Finding("backup schedule", WARNING, seen, "no backup is taken", "set the label, or remove the schedule")
+        ]
+    try:
+        BackupSchedule.parse(text)
+    except ValueError as error:
+        seen = f"{BACKUP_SCHEDULE} is {text!r:.80}: {error}"
+        return [Finding("backup schedule", WARNING, seen, "the nightly backup runs instead", "correct the annotation")]
+    return []
 
 
 def suggest_protection(cluster: Cluster) -> list[Finding]:

@@ -11,6 +11,7 @@ DOMAIN = "tiphys.dev/"
 DRILLS, ENVIRONMENT = f"{DOMAIN}drills", f"{DOMAIN}environment"
 PROTECTED = f"{DOMAIN}protected"
 JOIN_GUARD = f"{DOMAIN}join-guard"
+BACKUP_SCHEDULE = f"{DOMAIN}backup-schedule"
 
 _YES, _NO = ("on", "true", "yes"), ("off", "false", "no")
 _SWITCH = {"on": _YES, "off": _NO}
@@ -39,6 +40,7 @@ ANNOTATIONS = tuple(
         "game-day",
         "compare-members",
         "app-url",
+        "backup-schedule",
     )
 )
 """The annotations that can be declared. Locks and other state are valid only on the InnoDBCluster itself."""

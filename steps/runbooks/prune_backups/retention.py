@@ -56,6 +56,7 @@ class RetentionRules:
         keep_monthly: Number of months for which the month's newest backup is kept.
         max_age_days: Older backups are deleted even if a rule keeps them. 0 means no limit.
         max_count: Maximum number of backups, even if the rules keep more. 0 means no limit.
+        keep_hourly: Number of hours for which the hour's newest backup is kept.
         source: The texts that the rules were read from, or None if they were set directly.
     """
 
@@ -65,6 +66,7 @@ class RetentionRules:
     keep_monthly: int = 6
     max_age_days: int = 0
     max_count: int = 0
+    keep_hourly: int = 0
     source: RuleSource | None = field(default=None, compare=False, repr=False, kw_only=True)
 
     @classmethod
@@ -95,7 +97,9 @@ class RetentionRules:
         return replace(self, **changed)
 
     def __str__(self) -> str:
-        return " ".join(f"{name}={getattr(self, name.replace('-', '_'))}" for name in self.names())
+        return " ".join(f"{name}={getattr(self, name.replace('-', '_'))}" for name in self.names()).removesuffix(
+            " keep-hourly=0"
+        )
 
 
 @dataclass(frozen=True)
@@ -215,11 +219,12 @@ def _never_removed(ordered: Sequence[Candidate]) -> dict[str, tuple[str, ...]]:
 def _apply_rules(ordered: Sequence[Candidate], rules: RetentionRules) -> dict[str, tuple[str, ...]]:
     """Return the backups that the rules keep, each with the matching rules. If no rule is set, all are kept."""
     kept: dict[str, tuple[str, ...]] = {}
-    if not (rules.keep_last or rules.keep_daily or rules.keep_weekly or rules.keep_monthly):
+    if not (rules.keep_last or rules.keep_hourly or rules.keep_daily or rules.keep_weekly or rules.keep_monthly):
         return {candidate.name: ("no rule is set",) for candidate in ordered}
     for number, candidate in enumerate(ordered[: rules.keep_last], 1):
         kept[candidate.name] = (f"last {number} of {rules.keep_last}",)
     periodic_rules: list[tuple[str, int, Callable[[datetime], Hashable]]] = [
+        ("hourly", rules.keep_hourly, lambda at: f"{at:%Y-%m-%d %H}:00"),
         ("daily", rules.keep_daily, lambda at: f"{at:%Y-%m-%d}"),
         ("weekly", rules.keep_weekly, lambda at: f"{at:%G-W%V}"),
         ("monthly", rules.keep_monthly, lambda at: f"{at:%Y-%m}"),

@@ -100,6 +100,7 @@ class PruneBackupsOptions(TargetOptions):
         "Specify the IDs that a dry run shows, separated by commas, or `unknown` for data that records no owner. "
         "Cannot be set through a webhook.",
     )
+    keep_hourly: int | None = _rule("Keep the newest backup of each hour, for this many hours.", 0)
 
 
 @step("prune-backups")

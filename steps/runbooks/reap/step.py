@@ -27,6 +27,7 @@ from steps.cluster.group_mode import revert
 from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.cluster_lock import ClusterLock, is_stale
 from steps.cluster.resource import Cluster
+from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
 from steps.cluster.work_tables import remove_leftovers
 from steps.core import polling
 from steps.core.declare import option, parameter, step
@@ -39,7 +40,9 @@ from steps.drills.faults import partition
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from steps.orchestration.notify.sweep import sweeping
 from steps.orchestration.rollback import step as rollback
+from steps.orchestration.schedules.backups import start_due_backup
 from steps.orchestration.schedules.idle import resume_if_needed
+from steps.orchestration.schedules.start import select_clusters
 from steps.runbooks.reap import dead_letters
 
 SCRATCH_TIMEOUT = 60.0
@@ -70,7 +73,7 @@ def reap(namespace: str) -> ReapOutputs:
 
     The step also handles dead letters, which record events for which no run could be created. It deletes a dead letter
     if the requested run exists after all, and counts and logs the rest. In parallel, it sends any notifications that
-    runs did not send themselves.
+    runs did not send themselves. It also starts the backups that tiphys.dev/backup-schedule asks for.
     """
     kube = client.connect(namespace)
     with sweeping(kube) as share_runs:
@@ -101,6 +104,10 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
     count, errors = 0, ErrorCollector()
     with errors.collect(what="idle label of schedule-binlogs"):
         resume_if_needed(kube)
+    with errors.collect(what="backup schedules"):
+        for cluster in select_clusters(kube, BACKUPS_LABEL)[0]:
+            with errors.collect(cluster=cluster.name, what="scheduled backup"):
+                start_due_backup(kube, cluster, runs, now)
     # Stop drills that are still running after their game day has ended. Each drill rolls back its own changes.
     for run in stop_drills.orphans(runs):
         with errors.collect(run=run, what="orphaned drill of a game day"):

@@ -19,10 +19,12 @@ from itertools import product
 import click
 
 from steps.backups.catalog.listing import FAIL, PASS, Backup, Catalog, read_catalog
+from steps.backups.status.backups import format_age
 from steps.clients.kube.pods import name_of
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.client import Kube
+from steps.cluster.policy.backup_schedule import backup_limit, schedule_of
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, GAME_DAY_LABEL
 from steps.core.advice import offer
@@ -103,7 +105,10 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
     problems, names, created, all_temporary = list[str](), list[str](), 0, True
     for cluster, build in product(clusters, (new_workflow, weekly_workflow)):
         try:
-            if wanted := build(manifest, cluster, day):
+            wanted = build(manifest, cluster, day)
+            if template == BACKUP and build is new_workflow and schedule_of(cluster):
+                log("cluster-skipped", cluster=cluster.name, why="it has its own backup schedule")
+            elif wanted:
                 names.append(name_of(wanted))
                 created += create_run(kube, wanted)
         except StepError as error:
@@ -133,8 +138,9 @@ def _age_problems(
         name, namespace = cluster.name, cluster.namespace
         before = kube.all("workflows", f"{CLUSTER_LABEL}={name},{TEMPLATE_LABEL}={template}")
         first = not [run for run in before if run["metadata"]["name"] not in runs]
+        own_limit = backup_limit(cluster, catalog.at, limit) if template == BACKUP else limit
         problem = age_problem(
-            catalog, catalog.latest(name, namespace, physical=True), template, limit, first, namespace
+            catalog, catalog.latest(name, namespace, physical=True), template, own_limit, first, namespace
         )
         log("backup-age-checked", cluster=name, problem=problem)
         problems += [f"{name}: {problem}"] if problem else []
@@ -162,11 +168,10 @@ def age_problem(
         at = max((backup.begin for backup in backups if backup.verdict != FAIL), default=None)
         subject, remedy = "good backup", f"Run `tiphys runs{scope}` and `tiphys backups list{scope}` to find the cause"
     if at is None:
-        return "" if first else f"it has no {subject}; expected one within the last {_hours(limit)}. {remedy}."
+        return "" if first else f"it has no {subject}; expected one within the last {format_age(limit)}. {remedy}."
     age = catalog.at - at
-    return f"its newest {subject} is {_hours(age)} old; the limit is {_hours(limit)}. {remedy}." if age > limit else ""
-
-
-def _hours(time: timedelta) -> str:
-    hours = time.total_seconds() / 3600
-    return f"{hours:.0f} h" if hours < 72 else f"{hours / 24:.0f} days"
+    return (
+        f"its newest {subject} is {format_age(age)} old; the limit is {format_age(limit)}. {remedy}."
+        if age > limit
+        else ""
+    )

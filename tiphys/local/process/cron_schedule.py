@@ -12,22 +12,13 @@ from zoneinfo import ZoneInfo
 
 from cronsim import CronSim, CronSimError
 
+from steps.cluster.policy.backup_schedule import DESCRIPTORS as DESCRIPTORS
+
 LOOK_AHEAD = timedelta(days=5 * 366)
 """How far to search for a schedule's next or previous run.
 
 A rare date, such as Monday 29 February, may not be found.
 """
-
-DESCRIPTORS = {
-    "@yearly": "0 0 1 1 *",
-    "@annually": "0 0 1 1 *",
-    "@monthly": "0 0 1 * *",
-    "@weekly": "0 0 * * 0",
-    "@daily": "0 0 * * *",
-    "@midnight": "0 0 * * *",
-    "@hourly": "0 * * * *",
-}
-"""Predefined schedules such as `@daily`. Argo Workflows accepts them, but Argo Events does not."""
 
 _FIELDS = ("minute", "hour", "day of the month", "month", "day of the week")
 _WEEKDAY = 4
