@@ -28,11 +28,12 @@
 
 - heading: "## Cluster annotations"
   text: |
-    Except for the URL, each annotation holds [parameters](runbooks.md) as `name=value` pairs, separated by spaces. You
+    [Parameters](runbooks.md) are written as `name=value` pairs, separated by spaces. You
     can declare annotations in `tiphys-clusters` too.
   column: annotation
   keys:
-    tiphys.dev/backup: The parameters of the nightly [backup](backups.md).
+    tiphys.dev/backup: The parameters of the scheduled [backup](backups.md).
+    tiphys.dev/backup-schedule: A [cron expression](backups.md#a-schedule-for-one-cluster) that replaces the nightly backup.
     tiphys.dev/weekly-backup: >-
       The parameters of an additional weekly backup, such as a [physical one](physical-backups.md). `day` selects the
       weekday.
@@ -42,6 +43,9 @@
     tiphys.dev/game-day: The parameters of the weekly [game day](game-day.md#every-week).
     tiphys.dev/compare-members: The parameters of the weekly [comparison](compare-members.md#every-week).
     tiphys.dev/app-url: The default URL for measuring [application downtime](reports.md#application-downtime).
+    tiphys.dev/auto-repair: The runbooks that may [start automatically](auto-repair.md), separated by commas or spaces.
+    tiphys.dev/auto-repair-keep-binlogs: The age below which an automatic purge keeps binlogs. The default is `24h`.
+    tiphys.dev/auto-repair-max-storage: The largest volume that an automatic resize may request, such as `200Gi`.
 
 - heading: "## ConfigMaps"
 
@@ -49,12 +53,13 @@
   text: |
     A change applies to steps that start afterwards, so stop the run of each binlog archiver; the next one uses the new
     value. Only the kill switch also affects running drills. With Helm, use the chart's value `settings` for all keys
-    except `drills`.
+    except `drills` and `auto-repair`.
   config-map: tiphys-settings
   keys:
     drills: >-
       The [kill switch](safety.md#stopping-a-run). `off`, or any other value except `on`, aborts and refuses drills. An
       absent key means `on`.
+    auto-repair: The same switch for [automatic repairs](auto-repair.md).
     max-concurrent-runs: The number of [slots](safety.md#locks) for work across all clusters.
     max-concurrent-dry-runs: The number of slots for dry runs.
     mysql-tls-verify: "`on` [verifies the certificates](tls.md) of MySQL servers and Routers."
@@ -90,6 +95,8 @@
     tiphys-incidents: The latest incident run of each cluster. It holds at most 2,000 records.
     tiphys-notify-state: The problems that were reported, and the notifications that are not delivered yet.
     tiphys-triggerable: The runbooks and parameters that an alert may start and set.
+    tiphys-automation: The last scheduled backup and the recent automatic repairs of each cluster.
+    tiphys-dropped-events: The number of [dead letters](webhook.md#delivery-and-dead-letters) that `reap` has dropped.
     tiphys-probe: The last [test event](webhook.md#the-trigger-check) that each Sensor received.
     tiphys-calendar: The calendar's last events. Its key `starts-game-days` keeps `weekly-game-day` from starting any.
 
@@ -246,8 +253,8 @@
 - heading: "### On runs"
   keys:
     tiphys.dev/trigger: >-
-      A label with the origin of the run, such as `submit`, `schedule`, `calendar`, `game-day`, `alertmanager`, `watch`
-      or `check`.
+      A label with the origin of the run, such as `submit`, `schedule`, `calendar`, `game-day`, `alertmanager`, `watch`,
+      `check` or `auto-repair`.
     tiphys.dev/template: A label with the template of a run that another run has started.
     tiphys.dev/cluster: A label with the cluster of such a run, and an annotation of a partition's NetworkPolicy.
     tiphys.dev/comparison-progress: An annotation with the progress of `compare-members`, from which a retry continues.
@@ -288,6 +295,8 @@
     TIPHYS_ROLLBACK: The rollback function of your own runbook.
     TIPHYS_ROLLBACK_PATH: The folder that contains its module.
     TIPHYS_FILTER: The script with which a Sensor validates requests.
+    TIPHYS_EVENT: The script with which a Sensor turns an event into a run or a dead letter.
+    TIPHYS_RULES: The parameters that a Sensor accepts for each runbook.
     TIPHYS_NORMALIZE: The script with which a Sensor normalizes parameters.
     TIPHYS_DISPATCH: The script with which a Sensor parses GitHub's events.
     TIPHYS_REPOSITORY: The GitHub repository that may start runs.

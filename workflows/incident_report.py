@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from hera.workflows import WorkflowTemplate
+from hera.workflows import Steps, WorkflowTemplate
+from hera.workflows.models import LifecycleHook
 
+from steps.runbooks.auto_repair.step import start_auto_repair
 from steps.runbooks.incident_report.step import incident_report
-from workflows.building.containers import container
+from workflows.building.containers import call, container
 from workflows.building.drills import with_artifact_folder
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import READING
@@ -21,6 +23,7 @@ The report shows the likely cause, a timeline, the current health and what could
 holds the files for a support case. Secrets are removed from both. The run does not wait for other runs, and it
 succeeds even if the cluster is down.
 """
+WANTS_REPAIR = "workflow.status == 'Succeeded' && (workflow.outputs?.parameters?.['auto-repair'] ?? '') != ''"
 
 
 def build() -> WorkflowTemplate:
@@ -32,4 +35,9 @@ def build() -> WorkflowTemplate:
         parameters=workflow_parameters([incident_report]),
     ) as template:
         with_artifact_folder(container(incident_report, timeout="10m", size=READING))
+        start = container(start_auto_repair, timeout="2m")
+        start.service_account_name = "tiphys-alerts"
+        with Steps(name="after-report") as hook:
+            call(start_auto_repair, start)
+        template.hooks = {"auto-repair": LifecycleHook(template=hook.name, expression=WANTS_REPAIR)}
     return template

@@ -5,8 +5,10 @@ configurations:
   - namespace-fields.conf
 namespace: tiphys
 resources:
+  - automation.yaml
   - calendar.yaml
   - drills.yaml
+  - dropped-events.yaml
   - eventbus.yaml
   - incidents.yaml
   - namespace.yaml
@@ -29,6 +31,7 @@ resources:
   - sensors/runbooks.yaml
   - sensors/tiphys-triggerable.yaml
   - workflows/archive-binlogs.yaml
+  - workflows/auto-repair.yaml
   - workflows/backup.yaml
   - workflows/check-all-clusters-once.yaml
   - workflows/check-all-clusters.yaml

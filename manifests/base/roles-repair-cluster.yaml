@@ -40,10 +40,10 @@ rules:
   - apiGroups: ["argoproj.io"]
     resources: ["workflows"]
     verbs: ["list"]
-  # A cluster can be declared as production here.
+  # A cluster can be declared as production, and automatic repairs have a kill switch.
   - apiGroups: [""]
     resources: ["configmaps"]
-    resourceNames: ["tiphys-clusters"]
+    resourceNames: ["tiphys-clusters", "tiphys-settings"]
     verbs: ["get"]
   # The journal of cluster locks.
   - apiGroups: [""]

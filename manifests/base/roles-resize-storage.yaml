@@ -44,6 +44,10 @@ rules:
   - apiGroups: [""]
     resources: ["pods/eviction"]
     verbs: ["create"]
+  # An automatic run stands back during other changes.
+  - apiGroups: ["argoproj.io"]
+    resources: ["workflows"]
+    verbs: ["list"]
   # A volume driver reports in events why it cannot expand a claim.
   - apiGroups: [""]
     resources: ["events"]

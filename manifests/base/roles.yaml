@@ -94,17 +94,18 @@ rules:
   - apiGroups: ["argoproj.io"]
     resources: ["sensors"]
     verbs: ["list"]
-  # check-all-clusters starts an incident report after an unexpected failover, and records that it did.
+  # check-all-clusters starts an incident report after an unexpected failover, auto-repair starts cures, and both
+  # record that they did.
   - apiGroups: ["argoproj.io"]
     resources: ["workflows"]
     verbs: ["get", "create"]
   - apiGroups: ["argoproj.io"]
     resources: ["workflowtemplates"]
-    resourceNames: ["incident-report"]
+    resourceNames: ["incident-report", "auto-repair", "repair-cluster", "purge-binlogs", "resize-storage"]
     verbs: ["get"]
   - apiGroups: [""]
     resources: ["configmaps"]
-    resourceNames: ["tiphys-incidents"]
+    resourceNames: ["tiphys-incidents", "tiphys-automation"]
     verbs: ["patch"]
   # The kill switch for drills.
   - apiGroups: [""]
@@ -236,6 +237,11 @@ rules:
   # The health checks connect through the Routers' Service.
   - apiGroups: [""]
     resources: ["pods/log", "services"]
+    verbs: ["get"]
+  # Automatic repairs can be requested here.
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["tiphys-clusters"]
     verbs: ["get"]
   # A run of Tiphys may have caused the disruption.
   - apiGroups: ["argoproj.io"]

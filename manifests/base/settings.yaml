@@ -1,7 +1,8 @@
 # Settings that you can change at run time. The steps and Argo read them on each use.
 #
 # The kill switch is the key `drills`. "off" aborts running drills and refuses new ones, and an absent key means "on".
-# This manifest omits it, so that a GitOps sync cannot reset it.
+# The key `auto-repair` does the same for automatic repairs. This manifest omits both, so that a GitOps sync cannot
+# reset them.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -68,6 +68,11 @@ class Advice:
         return self.manual or self.command(namespace)
 
     @property
+    def is_wait(self) -> bool:
+        """Whether a person would only have to wait."""
+        return self.manual.startswith("Wait ")
+
+    @property
     def explanation(self) -> str:
         """The reason, followed by the risk if there is one."""
         return self.reason if self.risk is Risk.NONE else f"{self.reason} Risk: {self.risk.replace('-', ' ')}."

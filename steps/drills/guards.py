@@ -14,6 +14,7 @@ from steps.cluster.locks.cluster_lock import ClusterLock, locked_message, read
 from steps.cluster.policy.declared import read_declarations
 from steps.cluster.policy.production import is_production
 from steps.cluster.policy.settings import SETTINGS
+from steps.cluster.policy.settings import is_switched_off as is_switched_off
 from steps.cluster.topology import Topology
 from steps.cluster.waiting import read_settled_cluster
 from steps.core.errors import Refused
@@ -56,11 +57,6 @@ class DrillFacts:
     def production(self) -> bool:
         """Whether this is a production cluster, on which drills require approval."""
         return is_production(self.labels)
-
-
-def is_switched_off(drills: str | None) -> bool:
-    """Return whether drills are disabled, which is the case if the kill switch is set to anything other than "on"."""
-    return drills is not None and drills.strip().lower() != "on"
 
 
 def kill_switch_message(drills: str | None) -> str:

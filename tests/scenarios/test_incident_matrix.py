@@ -8,8 +8,10 @@ from contextlib import ExitStack
 
 import pytest
 
+from tests.help.orchestration.notify import receiving, secret
 from tests.help.soak import soak_but
 from tests.scenarios.incidents import faults as f
+from tests.scenarios.incidents.automatic import allowing_repairs, repair_after
 from tests.scenarios.incidents.driver import end_incident
 from tests.scenarios.incidents.site import Site
 from tests.scenarios.platform_run import UNSYNCED
@@ -113,3 +115,49 @@ def test_first_advice_ends_the_incident(sites, name):
     assert [each for each in submitted if each in {*cures, REBUILD}] == cures
     assert not site.by_hand or "by hand" in steps
     assert not cause or runs[0].outputs["summary"].startswith(f"{site.name}: {cause}:")
+
+
+HEALED = {"member-left", "outage", *(name for name in INCIDENTS if "full-volume" in name)}
+
+
+@pytest.mark.parametrize("name", soak_but(["read-only"], INCIDENTS))
+def test_automatic_repair_ends_the_incident_or_leaves_it_to_a_person(sites, name):
+    kind, faults, cause, _ = INCIDENTS[name]
+    site = sites.get(kind)
+    with site.incident():
+        checks = [each for fault in faults if (each := fault(site)) and next(each) is None]
+        with allowing_repairs(site):
+            result = repair_after(site, "incident-report", cluster=site.name, wait_seconds=0).outputs
+        print(f"automatic {name}: {result['outcome']}: {result['summary']}", flush=True)
+        if " succeeded: " in result["summary"]:
+            site.paused.close()
+        acknowledged = set(site.acknowledged)
+        _, followed = end_incident(site, "compare-members" if name.startswith("rows-") else "check-cluster")
+        for each in checks:
+            next(each, None)
+    sites.kind = kind
+    assert acknowledged <= site.acknowledged, "a row was lost"
+    # After a crash, the operator and the repair race, because the test has shortened the wait.
+    assert (result["outcome"] == "healed") == (name in HEALED) or name == "crashed-primary"
+    assert cause != "lock-out" or ("on purpose" in result["summary"] and followed[0]["runbook"] == REPAIR)
+
+
+def test_automatic_repair_needs_approval_only_on_a_protected_cluster(sites):
+    site = sites.get("plain")
+    kube, platform = site.kube, site.platform
+    with site.incident(), allowing_repairs(site), receiving() as receiver:
+        kube.create("secrets", secret(receiver.url("/")))
+        site.stack.callback(kube.delete, "secrets", "tiphys-notify")
+        f.member_left(site)
+        assert repair_after(site, "check-all-clusters-once").outputs["outcome"] == "healed"
+        [message] = [each["message"] for each in receiver.at("/") if "has ended the incident" in each["title"]]
+        assert "3 of 3 members are ONLINE" in message and f"The repair will rejoin {site.third}" in message
+
+        kube.label("innodbclusters", site.name, {"tiphys.dev/protected": "on"})
+        site.sql(site.third, f.STOP)
+        waiting = repair_after(site, "incident-report", cluster=site.name)
+        assert waiting.outputs["outcome"] == "waiting" and not site.topology().is_whole
+        command = waiting.next[0]["manual"].splitlines()[-1].split()
+        assert platform.tiphys(*command[1:]).returncode == 0
+        assert platform.ended(command[2]).phase == "Succeeded" and site.topology().is_whole
+    sites.kind = "plain"

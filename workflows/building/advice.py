@@ -12,11 +12,12 @@ from workflows.building.containers import add_variables
 
 
 def add_advice(name: str, spec: WorkflowSpec) -> None:
-    """Export `next` from all steps but those that clean up. After a failure, the notification step writes it last."""
+    """Export `next` from all steps but hooks and cleanups. After a failure, the notification step writes it last."""
     templates = {each.name: each for each in spec.templates or []}
     if any(each.name == advice.NEXT for t in templates.values() if t.outputs for each in t.outputs.parameters or []):
         return  # A custom runbook has its own output of that name.
-    cleanup = [spec.on_exit] if spec.on_exit in templates else []
+    hooks = [hook.template for hook in (spec.hooks or {}).values()]
+    cleanup = [each for each in (spec.on_exit, *hooks) if each in templates]
     for caller in cleanup:
         called = {step.template for group in templates[caller].steps or [] for step in group.root}
         cleanup += (called & templates.keys()) - {*cleanup, NOTIFY}

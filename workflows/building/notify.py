@@ -23,6 +23,7 @@ from hera.workflows.models import (
 )
 
 from steps.clients.kube.failures import NOTIFY
+from steps.cluster.policy.auto_repair import AUTO_REPAIR
 from steps.core import template_version
 from steps.orchestration.manifest import TRIGGER_LABEL
 from steps.orchestration.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, TEST_TEMPLATE
@@ -73,7 +74,8 @@ def add_notifications(name: str, spec: WorkflowSpec, container: Callable[..., Co
         # Wrap the container in a steps template, so that an error in the notification does not affect the run.
         # An error in a hook's top-level template affects the run, but an error in a nested step does not.
         templates.append(Template(name=HOOK, steps=[ParallelSteps(root=[_step()])]))
-        expression = f"{HAS_FAILED} || ({_IS_AUTOMATIC_REPORT})" if name == INCIDENT_TEMPLATE else HAS_FAILED
+        success = {INCIDENT_TEMPLATE: _IS_AUTOMATIC_REPORT, AUTO_REPAIR: "workflow.status == 'Succeeded'"}.get(name)
+        expression = f"{HAS_FAILED} || ({success})" if success else HAS_FAILED
         spec.hooks = {**(spec.hooks or {}), "notify": LifecycleHook(template=HOOK, expression=expression)}
     spec.templates = [*templates, _container(templates, container)]
 

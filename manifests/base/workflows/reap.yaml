@@ -4,7 +4,7 @@ kind: CronWorkflow
 metadata:
   name: reap
   annotations:
-    workflows.argoproj.io/description: Cleans up after interrupted runs, and sends notifications.
+    workflows.argoproj.io/description: Cleans up after interrupted runs, sends notifications, and starts per-cluster backups.
     workflows.argoproj.io/title: Reap
   labels:
     app.kubernetes.io/part-of: tiphys

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from steps.clients.kube.kubectl import kubectl
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
+from steps.cluster.policy.auto_repair import AUTO_REPAIR, RepairPolicy
 from steps.cluster.policy.backup_schedule import BackupSchedule
 from steps.cluster.policy.declaration import BACKUP_SCHEDULE, PROTECTED
 from steps.cluster.policy.declared import CONFIG_MAP, Declarations
@@ -22,7 +23,11 @@ def judge_declaration(declarations: Declarations, cluster: Cluster) -> list[Find
     `cluster` must be the InnoDBCluster as Kubernetes stores it, before the entry's labels and annotations are merged
     in.
     """
-    findings = _judge_schedule(declarations.apply(cluster))
+    declared = declarations.apply(cluster)
+    findings = _judge_schedule(declared) + [
+        Finding(AUTO_REPAIR, WARNING, seen, "that runbook does not start automatically", "correct the annotation")
+        for seen in RepairPolicy.of(declared).problems
+    ]
     if problem := declarations.problem(cluster.name):
         impact = "drills and pruning are refused, and scheduled backups may not run"
         advice = "apply the Tiphys roles again" if declarations.error else f"correct ConfigMap {CONFIG_MAP}"

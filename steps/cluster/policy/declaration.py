@@ -41,6 +41,9 @@ ANNOTATIONS = tuple(
         "compare-members",
         "app-url",
         "backup-schedule",
+        "auto-repair",
+        "auto-repair-keep-binlogs",
+        "auto-repair-max-storage",
     )
 )
 """The annotations that can be declared. Locks and other state are valid only on the InnoDBCluster itself."""

@@ -7,6 +7,7 @@ A run that needs approval ends its pod after the plan. The template shows the fo
 
 from __future__ import annotations
 
+import os
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
@@ -25,8 +26,9 @@ from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.policy import approved_plan, protection
+from steps.cluster.policy.auto_repair import CURES, RepairPolicy
 from steps.cluster.policy.declared import with_declared
-from steps.cluster.policy.production import is_production
+from steps.cluster.policy.production import is_production, is_protected
 from steps.cluster.resource import Cluster
 from steps.cluster.restarts.soundness import warn_of_unsound_members
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
@@ -38,6 +40,7 @@ from steps.core.outputs import reporting_unchanged
 from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 from steps.core.runbook import Declaration
 from steps.core.termination import refuse_if_stopped, stop_on_sigterm
+from steps.orchestration.auto_repair.permission import automatic_refusals, is_automatic
 
 Options = TypeVar("Options", bound=TargetOptions)
 Outputs = TypeVar("Outputs")
@@ -171,6 +174,23 @@ class Change(ABC, Generic[Options, Outputs]):
             return None
         return interrupted_run(self.resource, self.workflow, self.declaration.name)
 
+    @cached_property
+    def automatic(self) -> RepairPolicy | None:
+        """The limits that the run must keep if auto-repair has started it, or else None."""
+        if self.declaration.name in CURES and is_automatic(self.kube, self._run_name):
+            return RepairPolicy.of(with_declared(self.kube, self.resource, strict=True))
+        return None
+
+    @property
+    def _run_name(self) -> str:
+        return self.workflow or os.environ.get("TIPHYS_WORKFLOW", "")
+
+    def automatic_refusals(self) -> list[str]:
+        """Return the reasons why an automatic run must stop now, such as the kill switch."""
+        if not self.automatic:
+            return []
+        return automatic_refusals(self.kube, self.cluster, self.declaration.name, self._run_name)
+
     def run(self) -> Outputs:
         """Plan the change, and make it unless the run is dry, refused or waits for approval."""
         with reporting_unchanged(unless=self.may_have_changed):
@@ -210,7 +230,7 @@ class Change(ABC, Generic[Options, Outputs]):
             raise self.refusal(plan, outputs(Decision(text=self.describe_refusal(plan))))
         if self.dry_run:
             return outputs(Decision(text=plan.nothing_to_do or self.describe(plan, DRY_RUN)))
-        if is_production(resource.labels):
+        if is_protected(resource.labels) if self.automatic else is_production(resource.labels):
             return outputs(Decision(text=self._request_approval(plan), go=True, needs_approval=True))
         return outputs(Decision(text=plan.nothing_to_do or self.describe(plan, ""), go=True))
 
@@ -240,6 +260,7 @@ class Change(ABC, Generic[Options, Outputs]):
     def _checked_plan(self) -> Plan:
         """Return the runbook's plan, with the refusals that apply to every change."""
         plan = self.plan()
+        plan.refusals += self.automatic_refusals()
         if self.interrupted:
             log("run-resumed", cluster=self.cluster, since=self.interrupted.since)
         else:

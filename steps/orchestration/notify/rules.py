@@ -13,6 +13,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from steps.clients.kube.workflows import OVER, nodes_of, suspended_nodes
+from steps.cluster.policy.auto_repair import AUTO_REPAIR
 from steps.core.errors import FoundCritical
 from steps.core.timestamps import format_time
 from steps.orchestration.manifest import TRIGGER_LABEL
@@ -127,12 +128,30 @@ class Rules:
         if run.template == INCIDENT_TEMPLATE and run.labels.get(TRIGGER_LABEL) in INCIDENT_TRIGGERS:
             message = self.wording.incident(run)
             self._tell(self._occurred(message.key, run.cluster, at), message)
+        elif run.template == AUTO_REPAIR:
+            self._auto_repair(run, at)
+        elif run.labels.get(TRIGGER_LABEL) == AUTO_REPAIR and run.outputs.get("approved-at"):
+            self.messages.append(self.wording.success(run))  # auto-repair has not waited for the approval.
         elif not (has_recovered or has_findings or run.game_day):
             # With `notify-successes: on`, report only the runs that target a cluster.
             # Scheduler runs have no cluster, and reporting their successes would send a message every few minutes.
             wanted = self.settings.successes
             if run.runbook in wanted or run.template in wanted or ("on" in wanted and run.cluster):
                 self.messages.append(self.wording.success(run))
+
+    def _auto_repair(self, run: Run, at: str) -> None:
+        """Report every cure, and every new reason to stop."""
+        message = self.wording.auto_repair(run)
+        if message.level == RECOVERY:
+            was_open = self.state.conditions.pop(message.key, None)
+            self.messages += [message] if was_open or message.why else []
+            return
+        condition = self._occurred(message.key, run.cluster, at)
+        decision = message.what.rpartition(". ")[2] + re.sub(r"[\d.]+", "", message.advice)
+        causes = [hashlib.sha256(decision.encode()).hexdigest()[:12]]
+        if message.why or causes != condition.causes or condition.told <= self._ago(REMINDER):
+            condition.causes = causes
+            self._tell(condition, message)
 
     def _failed(self, run: Run, at: str) -> None:
         condition = self._occurred(run.key("failed"), run.cluster, at)
@@ -192,11 +211,12 @@ class Rules:
             if known is not None:
                 del self.state.conditions[key]
                 self.messages.append(self.wording.findings_ended(run, cluster, known.causes))
-            incident = self.state.conditions.get(key := f"incident/{cluster}")
-            if incident is not None and incident.last < run.created and health.get(cluster, "ok") == "ok":
-                del self.state.conditions[key]
-                message = self.wording.message(run, key, RECOVERY, f"{cluster} is healthy", "", cluster=cluster)
-                self.messages.append(replace(message, silent=True))
+            for key in (f"incident/{cluster}", f"{AUTO_REPAIR}/{cluster}"):
+                incident = self.state.conditions.get(key)
+                if incident is not None and incident.last < run.created and health.get(cluster, "ok") == "ok":
+                    del self.state.conditions[key]
+                    message = self.wording.message(run, key, RECOVERY, f"{cluster} is healthy", "", cluster=cluster)
+                    self.messages.append(replace(message, silent=True))
         return bool(run.critical_findings)
 
     def _approval(self, run: Run) -> str:

@@ -14,7 +14,7 @@ from steps.clients.kube.failures import NOTIFY, Failure, failures_of
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import FAILED, is_over, nodes_of, outputs_of, phase_of
 from steps.core.parameters.spelling import normalize
-from steps.orchestration.manifest import TRIGGER_LABEL
+from steps.orchestration.manifest import TRIGGER_LABEL, template_of
 
 TEST_TEMPLATE, INCIDENT_TEMPLATE = "notify-test", "incident-report"
 INCIDENT_TRIGGERS = ("alertmanager", "watch", "check")
@@ -77,7 +77,7 @@ class Run:
 
     @property
     def template(self) -> str:
-        return str((self.spec.get("workflowTemplateRef") or {}).get("name") or "")
+        return template_of(self.workflow)
 
     @property
     def schedule(self) -> str:

@@ -142,6 +142,18 @@ class Wording:
         text = run.outputs.get("summary") or "An incident report was written."
         return self.message(run, f"incident/{valid_name(run.cluster)}", level, title, text, **fields)
 
+    def auto_repair(self, run: Run) -> Message:
+        level, result = {
+            "healed": (RECOVERY, "has ended the incident"),
+            "stopped": (PROBLEM, "has stopped"),
+            "waiting": (ATTENTION, "needs an approval"),
+        }.get(run.outputs.get("outcome", ""), (RECOVERY, "is no longer needed"))
+        key, why = f"{run.template}/{valid_name(run.cluster)}", run.outputs.get("reasons", "")
+        advice = "".join(self._next(entry, why) for entry in loads(run.outputs.get(NEXT, ""))[:1])
+        return self.message(
+            run, key, level, f"{run.title} {result}", run.outputs.get("summary", ""), why=why, advice=advice
+        )
+
     def approval(self, run: Run, key: str, node: Object) -> Message:
         inputs = (node.get("inputs") or {}).get("parameters") or []
         question = " ".join(str(item.get("description") or "") for item in inputs).strip()

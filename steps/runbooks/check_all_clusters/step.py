@@ -17,6 +17,7 @@ from steps.core.declare import option, step
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
+from steps.orchestration.auto_repair.start import start_after_check
 from steps.orchestration.incidents.new_primary import notice_new_primary
 from steps.orchestration.inspection import triggers
 from steps.orchestration.inspection.examine import examine
@@ -31,7 +32,7 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     It exits with code 31 if any cluster has a critical finding, if a cluster is declared in the ConfigMap
     tiphys-clusters but does not exist, or if a test event does not reach the Sensors. For a cluster labelled
     tiphys.dev/incidents: "on", it records the primary and starts an incident report if the primary has changed
-    unexpectedly. It changes nothing else.
+    unexpectedly. It also starts the automatic repairs that tiphys.dev/auto-repair asks for.
     """
     started = polling.now()
     kube = client.connect(namespace)
@@ -51,6 +52,7 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
         try:
             checked.append(log_findings(examine(kube, name, backups)))
             notice_new_primary(kube, checked[-1].inspection.facts.topology)
+            start_after_check(kube, resource, checked[-1])
         except StepError as error:  # An error such as a missing Secret must not prevent checking the other clusters.
             log("warning-given", message=f"{name} was not checked: {error}")
             unchecked[name] = backup_status(resource, backups, read_backup_limit(kube))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -12,10 +13,13 @@ import click
 
 from steps.cluster import client
 from steps.cluster.health.finding import OK, unknown
+from steps.cluster.policy.auto_repair import RepairPolicy
+from steps.cluster.policy.declared import with_declared
 from steps.cluster.waiting import FAILOVER_SECONDS
 from steps.core import advice
 from steps.core.declare import TargetOptions, artifact, option_field, parameter, step
 from steps.core.documents import lookup
+from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.parameters import NAMESPACE_NAME, Text
@@ -45,6 +49,7 @@ class IncidentReportOutputs:
     html: Path = artifact("HTML report.", HTML)
     json: Path = artifact("JSON report.", JSON)
     archive: Path = artifact("Logs and objects for a support case.", ARCHIVE)
+    auto_repair: str = parameter("`requested` if the cluster asks for automatic repairs.", is_global=True, default="")
 
 
 def _without_passwords(context: click.Context, option: click.Parameter, reason: str | None) -> str:
@@ -120,7 +125,14 @@ def incident_report(options: IncidentReportOptions) -> IncidentReportOutputs:
         html=folder / HTML,
         json=folder / JSON,
         archive=folder / ARCHIVE,
+        auto_repair="requested" if _wants_repair(kube, cluster) else "",
     )
+
+
+def _wants_repair(kube: client.Kube, cluster: str) -> bool:
+    with suppress(StepError):  # The report matters more, and the hourly check also starts the repair.
+        return RepairPolicy.of(with_declared(kube, kube.cluster(cluster))).is_requested
+    return False
 
 
 def _diagnose(evidence: Evidence) -> Cause:

@@ -67,6 +67,9 @@ class PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs]):
     def plan(self) -> Plan:
         self.accepted = shared.accepted_findings(self.options.accept, ACCEPTABLE)
         self.keep_seconds = duration_seconds(self.options.keep) or 0
+        if self.automatic:
+            self.accepted = []
+            self.keep_seconds = max(self.keep_seconds, self.automatic.keep_seconds)
         self.state = state = survey_cluster(self.kube, self.cluster)
         if refusal := _refusal(state):
             return Plan(refusals=[refusal])

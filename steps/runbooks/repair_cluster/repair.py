@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import replace
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT
@@ -20,6 +21,7 @@ from steps.core.log import log
 from steps.core.polling import now, poll
 from steps.core.report.text import wrapped
 from steps.orchestration.diagnosis.group import rebuild_advice
+from steps.runbooks.repair_cluster.automatic import restricted
 from steps.runbooks.repair_cluster.wording import describe_outsiders, describe_result
 
 LOOK_SECONDS = 0.5
@@ -36,9 +38,21 @@ _AFFECT_GROUP = (Kind.BOOTSTRAP, Kind.FORCE, Kind.STOP, Kind.EXCLUDE)
 
 
 class Repair:
-    """One attempt of the repair step. What a later attempt needs is stored in the cluster lock before each action."""
+    """One attempt of the repair step. What a later attempt needs is stored in the cluster lock before each action.
 
-    def __init__(self, surveyor: Surveyor, request: Request, held: HeldLock, seconds: float) -> None:
+    Args:
+        automatic: For a run that auto-repair has started, a function that returns the reasons to stop.
+    """
+
+    def __init__(
+        self,
+        surveyor: Surveyor,
+        request: Request,
+        held: HeldLock,
+        seconds: float,
+        automatic: Callable[[], list[str]] | None = None,
+    ) -> None:
+        self._automatic = automatic
         self._surveyor = surveyor
         self._request = request
         self._held = held
@@ -102,7 +116,7 @@ class Repair:
         plan = make_plan(survey, request)
         if request.sole_member and plan.is_running:
             self._held.save({"sole_member": ""})
-        return survey, plan
+        return survey, restricted(survey, request, plan) if self._automatic else plan
 
     def _refuse_unless_settling(self, plan: Plan, seconds: float) -> None:
         self._since = {"refused": self._since.get("refused", now())}
@@ -133,6 +147,8 @@ class Repair:
         if action.kind is Kind.WAIT or not self._is_due(action, action.delay):
             self._wait(action.text)
             return
+        if self._automatic and (reasons := self._automatic()):
+            raise Refused(f"Refused to go on: {'; '.join(reasons)}. {self._history()}")
         idle = [pod for pod, status in survey.servers.items() if not status.busy]
         locked = [pod for pod in idle if pod == action.pod or action.kind in _AFFECT_GROUP]
         with actions.excluding_shell(survey, locked, self._surveyor.credentials):

@@ -29,6 +29,7 @@ from steps.orchestration.diagnosis.resources import Resources, read_resources
 from steps.orchestration.frame.change import Change, Decision, Plan
 from steps.runbooks.repair_cluster import locks
 from steps.runbooks.repair_cluster.archive import read_archived
+from steps.runbooks.repair_cluster.automatic import restricted
 from steps.runbooks.repair_cluster.repair import SETTLE_SECONDS, Repair
 from steps.runbooks.repair_cluster.runbook import RUNBOOK
 from steps.runbooks.repair_cluster.wording import describe_plan, scope
@@ -134,14 +135,15 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs]):
         self.surveyor = Surveyor(self.kube, self.cluster, self.credentials, self.request.winner, archived)
         for _ in poll(SETTLE_SECONDS, interval=1):
             self.survey = self.surveyor.survey()
-            self.repairs = make_plan(self.survey, self.request)
+            plan = make_plan(self.survey, self.request)
+            self.repairs = restricted(self.survey, self.request, plan) if self.automatic else plan
             # `Repair` judges a resumed run, because only it knows what the earlier attempt has done.
             refusals = [] if self.interrupted else list(self.repairs.refusals)
             resources = read_resources(self.kube, resource, self.credentials, self.survey)
             obstacles = self._obstacles(resources)
             if obstacles or not (refusals and self.repairs.may_clear):
                 break
-        advice = repair_advice(self.survey, self.request, self.repairs, resources, self.options.namespace)
+        advice = repair_advice(self.survey, self.request, plan, resources, self.options.namespace)
         if obstacles:
             refusals, advice = [each.seen for each in obstacles], advice_of(self.cluster, obstacles[:1])
         self.advice = advice
@@ -178,7 +180,8 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs]):
 
     def apply(self) -> None:
         locks.drop_superseded(self.held)
-        self.primary, self.summary = Repair(self.surveyor, self.request, self.held, self.seconds).run()
+        automatic = self.automatic_refusals if self.automatic else None
+        self.primary, self.summary = Repair(self.surveyor, self.request, self.held, self.seconds, automatic).run()
 
     def verify(self) -> None:
         """Do nothing, because `Repair` continues until a write succeeds, and then compares the members."""

@@ -40,6 +40,7 @@ class Restarts:
     held: HeldLock
     allow_outage: bool
     stop_reason: Callable[[], str]
+    is_automatic: bool = False
 
     def recorded(self, key: str) -> dict[str, str]:
         return dict(self.held.lock.previous_state.get(key) or {})
@@ -61,6 +62,11 @@ class Restarts:
 
         If some of them are outside the group, only those are restarted, because the group is degraded without them.
         """
+        if self.is_automatic:
+            raise StepError(
+                f"The file systems of {', '.join(map(name_of, pods))} grow only after a restart, and an automatic "
+                "repair does not restart a running server."
+            )
         try:
             credentials = find_login(self.kube, self.kube.cluster(self.cluster)).credentials
             snapshot = read_settled_cluster(self.kube, self.cluster, credentials, seconds=0)

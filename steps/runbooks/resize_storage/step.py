@@ -13,6 +13,7 @@ from steps.cluster.locks.queue import unfinished_rollback
 from steps.cluster.locks.record import SUSPENDED
 from steps.cluster.operator.data_volumes import spec_with_size
 from steps.cluster.options import resubmit
+from steps.cluster.policy.auto_repair import MAX_STORAGE
 from steps.cluster.restarts.refusals import outage_advice
 from steps.cluster.restarts.restart_plan import too_few_servers
 from steps.cluster.spec import gitops
@@ -30,7 +31,7 @@ from steps.runbooks.resize_storage.growth import Growth
 from steps.runbooks.resize_storage.plan import make_plan, replacement_advice
 from steps.runbooks.resize_storage.restarts import Restarts
 from steps.runbooks.resize_storage.runbook import RUNBOOK
-from steps.runbooks.resize_storage.sizes import explained, plain_size
+from steps.runbooks.resize_storage.sizes import bytes_of, explained, plain_size
 
 NAME = RUNBOOK.name
 RESTART_SECONDS = 720
@@ -80,6 +81,12 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs]):
         self.suspended = unfinished_rollback(self.kube, self.resource, self.workflow)
         self.resize = resize = make_plan(self.kube, self.resource, self.size)
         log("plan-made", cluster=self.cluster, size=explained(self.size), plan="; ".join(resize.actions()))
+        if (
+            (policy := self.automatic)
+            and NAME in policy.runbooks
+            and bytes_of(self.options.storage) > bytes_of(policy.max_storage)
+        ):
+            resize.refusals.append(f"{self.size} is more than the {policy.max_storage} that {MAX_STORAGE} allows")
         if not (resize.refusals or resize.postponed or self.lock_refusals()):
             self.git_change = gitops.announce(self.resource, spec_with_size(self.size))
         return Plan(
@@ -131,7 +138,9 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs]):
     def conclude(self) -> None:
         """Wait for the volumes to grow. A failure leaves nothing to roll back, because a volume cannot shrink."""
         options, postponed = self.options, self.resize.postponed
-        restarts = Restarts(self.kube, self.cluster, self.held, options.allow_outage, self.stop_reason)
+        restarts = Restarts(
+            self.kube, self.cluster, self.held, options.allow_outage, self.stop_reason, bool(self.automatic)
+        )
         skipped = [claim.name for claim, _ in self.resize.fixed]
         self.growth = Growth(self.kube, restarts, self.size, skipped, options.restart_after_seconds)
         try:

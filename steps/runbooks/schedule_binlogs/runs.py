@@ -20,7 +20,7 @@ from steps.core.advice import submit
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.registry import find_step
-from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL, arguments_of
+from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL, arguments_of, template_of
 from steps.orchestration.schedules.start import ARCHIVE, BACKUP, GUARD, create_run, new_workflow
 
 REASON_LABEL = "tiphys.dev/binlog-backup"
@@ -158,7 +158,7 @@ class ClusterRuns:
             self._remove(run, "newer runs have finished since")
 
     def _running(self, template: str) -> list[Object]:
-        return [run for run in self._live if (run["spec"].get("workflowTemplateRef") or {}).get("name") == template]
+        return [run for run in self._live if template_of(run) == template]
 
     def _new_run(self, template: Object, cluster: Cluster) -> Object:
         return new_workflow(template, cluster, f"{self._now:%Y%m%d-%H%M%S}")

@@ -23,7 +23,7 @@ from steps.cluster.waiting import ClusterSnapshot
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, TimedOut
 from steps.core.log import log
-from steps.core.parameters import OBJECT_NAME
+from steps.core.parameters import OBJECT_NAME, Text
 from steps.core.polling import poll
 from steps.core.report.text import counted
 from steps.drills import options as drill_options
@@ -36,6 +36,7 @@ from steps.runbooks.switch_primary.plan import Candidate, Choice, choose, group_
 from steps.runbooks.switch_primary.runbook import RUNBOOK
 
 NAME = RUNBOOK.name
+NODE_NAME = Text("a node name", "a-z0-9.-", 253, first="a-z0-9", last="a-z0-9", example="worker-2")
 LOOK_SECONDS = 0.1
 ROUTER_SECONDS = 2.0
 """Timeout for asking one Router which server it routes writes to."""
@@ -76,7 +77,7 @@ class SwitchPrimaryOptions(shared.RunOptions):
         "primary's. Clients then no longer see the rows that it lacks. Cannot be set through a webhook.",
     )
     off_node: str | None = option_field(
-        type=OBJECT_NAME,
+        type=NODE_NAME,
         default=None,
         help="Node that is about to be drained. The primary moves to another node if it is on this one. Otherwise the "
         "run succeeds without a change.",
@@ -112,7 +113,8 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs]):
         self.old_primary: str = saved.get("from") or (topology.primary.pod if topology.primary else "")
         on_node, warnings = self._pods_on_node()
         if options.off_node and not saved and topology.primary and self.old_primary not in on_node:
-            self.measures, self.new_primary = False, self.old_primary
+            self.measures = False
+            self.new_primary = self.old_primary
             text = (
                 f"{self.cluster}: the primary {self.old_primary} is not on node {options.off_node}; nothing was changed"
             )

@@ -34,6 +34,10 @@ REBUILDS = "tiphys-rebuilds"
 SET_RESOURCES = "tiphys-resources"
 ACCOUNTS_BY_MODULE = {
     "cluster/repair/actions.py": ["tiphys-repairs", REAP],
+    "orchestration/auto_repair/permission.py": [RUNBOOKS, "tiphys-repairs", "tiphys-resizes"],
+    "orchestration/auto_repair/start.py": [RUNBOOKS, "tiphys-alerts"],
+    "orchestration/records.py": [RUNBOOKS, REAP],
+    "orchestration/schedules/backups.py": [REAP],
     "cluster/join_guard.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, VERIFICATIONS, "tiphys-binlogs"],
     "cluster/login.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, VERIFICATIONS, "tiphys-binlogs"],
     "cluster/restarts/soundness.py": [RUNBOOKS, CONFIG, UPGRADES, REBUILDS, SET_RESOURCES],
@@ -77,6 +81,7 @@ ACCOUNTS_BY_MODULE = {
     "drills/faults/registry.py": [RUNBOOKS],
     "drills/faults/freeze.py": [RUNBOOKS, REAP],
     "cluster/policy/declared.py": [
+        INCIDENTS,
         RUNBOOKS,
         BACKUPS,
         VERIFICATIONS,
@@ -182,6 +187,7 @@ NAMES = {
         "CONFIG_MAP": "tiphys-clusters",
         "STATE_CONFIGMAP": "tiphys-notify-state",
         "INCIDENTS": "tiphys-incidents",
+        "RECORDS": "tiphys-automation",
         "MAPPING": "tiphys-alerts",
         "RULES": "tiphys-triggerable",
     },
@@ -191,6 +197,7 @@ NAMES = {
         "template": "backup",
         "name": "failover-drill",
         "ARCHIVE": "archive-binlogs",
+        "runbook": "auto-repair",
         "GUARD": "guard-joins",
         "BACKUP": "backup",
         "request.runbook": "incident-report",

@@ -7,7 +7,8 @@ Intentional differences from Argo:
 
 - Values are substituted only once (see :mod:`tiphys.local.engine.substitute`).
 - The exit handler starts, and the workflow completes, only after all of the workflow's pods have finished.
-- The only lifecycle hook besides `exit` is `notify`. Its expression is evaluated only after the entrypoint has ended.
+- The only lifecycle hooks besides `exit` are `notify` and `auto-repair`. Their expressions are evaluated only after the
+  entrypoint has ended.
 - A workflow that is terminated while it waits for a lock fails immediately.
 """
 
@@ -160,7 +161,7 @@ def _operate(run: Run) -> None:
         return
     verdict = {"Failed": "Failed", "Error": "Error"}.get(entry["phase"], "Succeeded")
     run.globals["workflow.status"] = verdict
-    if not _hooks_finished(run):
+    if [hook for hook in run.spec.get("hooks") or {} if hook != "exit" and not _hook_finished(run, hook)]:
         return
     handler = _exit_handler(run)
     if handler is not None and not (fulfilled(handler) and settled(run)):
@@ -175,21 +176,19 @@ def _operate(run: Run) -> None:
     _end(run.workflow, verdict, message, run.now)
 
 
-def _hooks_finished(run: Run) -> bool:
-    """Run the `notify` hook if its expression is true, and return whether the workflow can continue.
+def _hook_finished(run: Run, key: str) -> bool:
+    """Run a lifecycle hook if its expression is true, and return whether the workflow can continue.
 
     As in Argo, the hook's result does not affect the workflow, and the exit handler waits for the hook.
     """
-    hook = (run.spec.get("hooks") or {}).get("notify")
-    name = f"{run.name}.hooks.notify"
-    if hook is None:
-        return True
+    hook = run.spec["hooks"][key]
+    name = f"{run.name}.hooks.{key}"
     try:
         if run.node(name) is None and not evaluate_bool(hook["expression"], run.globals):
             return True
         node = execute(run, name, {"template": hook["template"]}, Place(""), {})
     except (ExpressionError, NodeError) as error:
-        raise SpecError(f"hook notify: {error}") from error
+        raise SpecError(f"hook {key}: {error}") from error
     except ParallelismReached:
         return False
     node["nodeFlag"] = {"hooked": True}

@@ -124,6 +124,7 @@ _SPEC = {
     "hooks": {
         "exit": {"template": TEXT, "templateRef": _TEMPLATE_REF, "arguments": _ARGUMENTS},
         "notify": {"template": NAME, "expression": NAME},
+        "auto-repair": {"template": NAME, "expression": NAME},
     },
     "activeDeadlineSeconds": ANY,
     "parallelism": ANY,

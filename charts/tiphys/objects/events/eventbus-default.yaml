@@ -68,4 +68,5 @@ spec:
         type: RuntimeDefault
     streamConfig: |
       replicas: 1
+      maxBytes: 536870912
     version: latest

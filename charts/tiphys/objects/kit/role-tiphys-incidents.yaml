@@ -36,6 +36,14 @@ rules:
     verbs:
       - get
   - apiGroups:
+      - ''
+    resourceNames:
+      - tiphys-clusters
+    resources:
+      - configmaps
+    verbs:
+      - get
+  - apiGroups:
       - argoproj.io
     resources:
       - workflows

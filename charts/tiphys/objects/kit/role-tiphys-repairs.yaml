@@ -58,6 +58,7 @@ rules:
       - ''
     resourceNames:
       - tiphys-clusters
+      - tiphys-settings
     resources:
       - configmaps
     verbs:

@@ -67,6 +67,12 @@ rules:
     verbs:
       - create
   - apiGroups:
+      - argoproj.io
+    resources:
+      - workflows
+    verbs:
+      - list
+  - apiGroups:
       - ''
     resources:
       - events

@@ -142,6 +142,10 @@ rules:
       - argoproj.io
     resourceNames:
       - incident-report
+      - auto-repair
+      - repair-cluster
+      - purge-binlogs
+      - resize-storage
     resources:
       - workflowtemplates
     verbs:
@@ -150,6 +154,7 @@ rules:
       - ''
     resourceNames:
       - tiphys-incidents
+      - tiphys-automation
     resources:
       - configmaps
     verbs:

@@ -42,6 +42,9 @@ spec:
     strategy: Never
   entrypoint: incident-report
   hooks:
+    auto-repair:
+      expression: workflow.status == 'Succeeded' && (workflow.outputs?.parameters?.['auto-repair'] ?? '') != ''
+      template: after-report
     notify:
       expression: workflow.status == 'Failed' || workflow.status == 'Error' || (workflow.status == 'Succeeded' && workflow.labels.json matches '"tiphys.dev/trigger":"(alertmanager|watch|check)"')
       template: tiphys-notify-hook
@@ -210,6 +213,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/report
+          - name: auto-repair
+            description: '`requested` if the cluster asks for automatic repairs.'
+            globalName: auto-repair
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/auto-repair
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -225,6 +234,79 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "10m"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: start-auto-repair
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--namespace={{workflow.namespace}}"
+        command:
+          - step
+          - start-auto-repair
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.4.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      serviceAccountName: tiphys-alerts
+      timeout: "2m"
+    - name: after-report
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: start-auto-repair
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+            template: start-auto-repair
     - name: tiphys-notify-hook
       retryStrategy:
         backoff:

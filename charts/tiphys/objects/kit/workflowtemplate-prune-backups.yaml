@@ -54,6 +54,9 @@ spec:
       - name: adopt
         description: Installations whose existing backups and binlogs of this cluster become ours, now and in later runs. Specify the IDs that a dry run shows, separated by commas, or `unknown` for data that records no owner. Cannot be set through a webhook.
         value: ''
+      - name: keep-hourly
+        description: Keep the newest backup of each hour, for this many hours. If empty, the value comes from the cluster's annotation, or is 0 if the annotation does not set it.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: prune-backups
@@ -123,6 +126,7 @@ spec:
           - "--max-count={{inputs.parameters.max-count}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--adopt={{inputs.parameters.adopt}}"
+          - "--keep-hourly={{inputs.parameters.keep-hourly}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -264,6 +268,7 @@ spec:
           - name: max-count
           - name: dry-run
           - name: adopt
+          - name: keep-hourly
           - name: s3-prefix
             valueFrom:
               configMapKeyRef:

@@ -57,6 +57,9 @@ spec:
       - name: accept
         description: 'Loss to accept. divergence: promote the member named in to although its transactions differ from the primary''s. Clients then no longer see the rows that it lacks. Cannot be set through a webhook.'
         value: ''
+      - name: off-node
+        description: Node that is about to be drained. The primary moves to another node if it is on this one. Otherwise the run succeeds without a change.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: switch-primary-gate
@@ -150,6 +153,7 @@ spec:
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--accept={{inputs.parameters.accept}}"
+          - "--off-node={{inputs.parameters.off-node}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -207,6 +211,7 @@ spec:
           - name: timeout-seconds
           - name: dry-run
           - name: accept
+          - name: off-node
           - name: can-ask
             value: "false"
       outputs:
@@ -508,6 +513,8 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
+                - name: off-node
+                  value: '{{workflow.parameters.off-node}}'
                 - name: can-ask
                   value: "true"
             template: switch-primary-gate-switch-primary-run
@@ -538,6 +545,7 @@ spec:
           - name: timeout-seconds
           - name: dry-run
           - name: accept
+          - name: off-node
           - name: can-ask
       outputs:
         parameters:
@@ -572,6 +580,8 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: accept
                   value: '{{inputs.parameters.accept}}'
+                - name: off-node
+                  value: '{{inputs.parameters.off-node}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: switch-primary

@@ -314,3 +314,11 @@ def test_scheduled_backup_waits_for_the_run_that_holds_the_cluster_mutex(holder:
     # A backup of a different cluster does not wait either.
     assert play(new_workflow(built("verify-backup"), cluster("shop"), "20261120")).phase == "Running"
     assert play(new_workflow(built("backup"), cluster("bank"), "20261120")).phase == "Running"
+
+
+def test_only_a_valid_schedule_replaces_the_nightly_backup(kube: Kube) -> None:
+    own = {"tiphys.dev/backup-schedule": "0 * * * *", "tiphys.dev/weekly-backup": "day=friday"}
+    kube.create("innodbclusters", cluster("own", own))
+    kube.create("innodbclusters", cluster("typo", {"tiphys.dev/backup-schedule": "hourly"}))
+    assert run("backup").runs == "backup-own-20261120-weekly backup-typo-20261120"
+    assert run("prune-backups").started == 2

@@ -110,3 +110,18 @@ def test_cli_lists_lost_events_with_a_submit_command_and_deletes_them(kube: Kube
     assert CliRunner().invoke(cli, ["undelivered", "--forget", "mine"]).exit_code == 1
     assert tiphys("--forget", "all").split() == ["deleted:", "lost", "deleted:", "spoilt"]
     assert "has no undelivered events" in tiphys()
+
+
+def test_flood_of_rejections_is_counted_and_displaces_no_valid_event(kube, monkeypatch):
+    monkeypatch.setattr(reaping, "MAX_DEAD_LETTERS", 1)
+    monkeypatch.setattr(reaping, "MAX_REJECTED", 2)
+    kube.create("configmaps", {"metadata": {"name": "tiphys-dropped-events"}, "data": {"count": "10"}})
+    kube.create("workflows", run())
+    kube.create("configmaps", letter("lost", workflow=""))
+    for number in range(5):
+        kube.create("configmaps", letter(f"rejected-{number}", reason="unknown parameter"))
+    reap.function(namespace="tiphys")
+    assert [each["metadata"]["name"] for each in kube.all("configmaps", LABEL)] == ["lost", "rejected-3", "rejected-4"]
+    assert CliRunner().invoke(cli, ["undelivered"]).stdout.endswith("too many: 13\n")
+    assert CliRunner().invoke(cli, ["undelivered", "--forget", "all"]).exit_code == 0
+    assert not kube.get("configmaps", "tiphys-dropped-events").get("data")

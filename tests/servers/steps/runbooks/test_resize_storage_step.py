@@ -29,6 +29,7 @@ from steps.runbooks.resize_storage.sizes import plain_size
 from steps.runbooks.resize_storage.stateful_set import saved_name, template_size
 from tests.help.killing import Killed
 from tests.help.runbooks.approval import ask_and_approve
+from tests.help.runbooks.automatic import mark_automatic
 from tests.help.waiting import eventually
 from tests.help.workflows.roles import may
 from tiphys.local.api.client import Kube as LocalKube
@@ -369,3 +370,19 @@ def test_cure_or_rollback_releases_only_deleted_and_stopped_pods(kube):
             kube.delete("pods", f"{servers.name}-{ordinal}")
     wait_for_members(kube, servers.name, Credentials("root", ""), 0)
     assert [len(pod["metadata"]["finalizers"]) for pod in kube.servers(servers.name)] == [1, 3, 3]
+
+
+def test_automatic_resize_keeps_its_limit_and_restarts_no_running_server(kube):
+    servers = Servers(kube, "offline")
+    mark_automatic(kube, servers.name, "resize-storage", servers.name)
+    with pytest.raises(Refused, match="needs a maximum size"):
+        servers.resize()
+    kube.annotate("innodbclusters", servers.name, {"tiphys.dev/auto-repair-max-storage": "20 GiB"})
+    with pytest.raises(Refused, match="21Gi is more than the 20Gi"):
+        servers.resize("21Gi")
+    assert servers.sizes() == ("5Gi", "5Gi")
+    for ordinal in range(3):
+        servers.set_status(ordinal, RUNNING, ready=True)
+    servers.expand_claims()
+    with pytest.raises(StepError, match="does not restart a running server"):
+        servers.resize(restart_after_seconds=0, allow_outage=True)

@@ -10,6 +10,7 @@ from typing import Any
 import mysql.connector
 import pytest
 
+from steps.clients.kube.errors import Forbidden
 from steps.clients.mysql.connection import close, query
 from steps.cluster import ledger as ledger_table
 from steps.cluster.client import Kube
@@ -98,6 +99,44 @@ def test_member_on_a_cordoned_node_is_not_chosen(kube: Kube) -> None:
     finally:
         kube.patch("nodes", node, {"spec": {"unschedulable": None}})
     assert node_problem(kube, "node-9") == "its node node-9 no longer exists"
+
+
+def test_off_node_moves_only_a_primary_that_is_on_the_node(kube: Kube) -> None:
+    old = primary(kube)
+    node = f"node-{old[-1]}"
+    with pytest.raises(Refused, match="name another member"):
+        switch(old, off_node=node)
+    new = switch(off_node=node).new_primary
+    assert old != new == primary(kube)
+    again = switch(off_node=node, measure=True)
+    assert again.new_primary == new == primary(kube) and "nothing was changed" in again.summary
+
+
+def test_unknown_off_node_is_refused_only_if_nodes_can_be_read(kube: Kube, monkeypatch) -> None:
+    with pytest.raises(Refused, match="no node node-9.* node-0, node-1, node-2"):
+        switch(off_node="node-9")
+    real = Kube._call
+
+    def call(self, method, path, *rest, **more):
+        if "/nodes" in path:
+            raise Forbidden("nodes is forbidden")
+        return real(self, method, path, *rest, **more)
+
+    monkeypatch.setattr(Kube, "_call", call)
+    assert "warning: nodes cannot be read" in switch(off_node="node-9").summary
+
+
+@pytest.mark.parametrize(
+    "taint", ["ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted", "DeletionCandidateOfClusterAutoscaler"]
+)
+def test_off_node_avoids_a_node_that_an_autoscaler_will_remove(kube: Kube, taint: str) -> None:
+    old = primary(kube)
+    for pod in {"demo-0", "demo-1", "demo-2"} - {old}:
+        kube.patch("nodes", f"node-{pod[-1]}", {"spec": {"taints": [{"key": taint, "effect": "NoSchedule"}]}})
+        try:
+            assert switch(off_node=f"node-{old[-1]}", dry_run=True).new_primary not in (old, pod)
+        finally:
+            kube.patch("nodes", f"node-{pod[-1]}", {"spec": {"taints": None}})
 
 
 def test_switch_to_the_current_primary_changes_nothing(kube: Kube) -> None:

@@ -72,6 +72,18 @@ def test_bus_is_replaced_if_only_its_replicas_change(kube: Kube) -> None:
     assert "EventBus/default would be replaced" in install("-n team-a --dry-run --overlay production")
 
 
+def test_bus_without_a_size_limit_is_replaced_unless_others_use_it(kube: Kube) -> None:
+    install("-n team-a")
+    start_bus(kube, "2Gi")
+    old = {"spec": {"jetstream": {"streamConfig": "replicas: 1\n"}}}
+    kube.call(
+        "PATCH", kube.path_of(named(ARGO, "EventBus", "default")), old, content_type="application/merge-patch+json"
+    )
+    assert "would be replaced" in install("-n team-a --dry-run --force-conflicts")
+    kube.create(named(ARGO, "Sensor", "other-team", spec={"dependencies": [], "triggers": []}))
+    assert "replaced" not in install("-n team-a --force-conflicts")
+
+
 def test_install_is_refused_if_the_bus_cannot_get_a_volume(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(doctor, "examine", lambda *_: [Finding("storage-class", ERROR, "no default storage class")])
     assert "set eventBus.persistence.storageClass" in tiphys("install -n team-a", code=1)

@@ -8,6 +8,8 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+from click.testing import CliRunner
+
 from eventsources.runbooks import event_source
 from eventsources.triggerable import Runbook
 from sensors.runbooks import sensor
@@ -25,6 +27,7 @@ from tests.help.local.gateway import (
     workflows,
 )
 from tests.help.waiting import eventually, eventually_async
+from tiphys.cli import cli
 from tiphys.local.api.client import Kube
 from tiphys.local.events.store import Store
 from tiphys.local.events.worker import Worker
@@ -53,13 +56,13 @@ def test_rate_limit_queues_events_and_rejected_event_becomes_a_dead_letter(own_a
     manifests["workflowtemplates"] += [template(SLOW), template(NAMED)]
     manifests["eventsources"], manifests["sensors"] = (
         [event_source([DRILL, SLOW, NAMED])],
-        [sensor([DRILL, SLOW, NAMED])],
+        [sensor([each]) | {"metadata": {"name": each.name}} for each in (DRILL, SLOW, NAMED)],
     )
-    drill, slow, named = manifests["sensors"][0]["spec"]["triggers"]
+    drill, slow, named = (each["spec"]["triggers"][0] for each in manifests["sensors"])
     del drill["rateLimit"]
     slow["rateLimit"] = {"unit": "Hour", "requestsPerUnit": 1}
     # This trigger produces an invalid Workflow name.
-    note = {"src": {"dependencyName": "test-named", "dataKey": "body.note"}, "dest": "metadata.name"}
+    note = {"src": {"dependencyName": "test-named", "value": BODY["note"]}, "dest": "metadata.name"}
     named["template"]["k8s"]["parameters"].append(note)
     create(settings.home, manifests)
     port, home = settings.webhook_port, settings.home
@@ -88,6 +91,22 @@ def test_rate_limit_queues_events_and_rejected_event_becomes_a_dead_letter(own_a
     with running_gateway(settings):
         # Restarting the gateway resets the rate limiter, but keeps the queued events.
         eventually(lambda: count_runs("test-slow") == 2)
+
+
+def test_rejected_event_is_listed_and_ends_the_wait_during_a_flood(own_api: ApiServer) -> None:
+    settings = with_webhook_port(own_api)
+    known = [DRILL, SLOW]
+    create(settings.home, objects() | {"eventsources": [event_source(known)], "sensors": [sensor(known)]})
+    port = settings.webhook_port
+    with running_gateway(settings), own_api.connect():
+        assert {call(port, "/test-slow", ["a list"]).status for _ in range(300)} == {400}
+        assert call(port, "/test-drill", {"clutser": "demo"}, key="k").status == 400
+        assert call(port, "/test-drill", {"cluster": "demo"}, key="good").status == 200
+        eventually(lambda: "did you mean 'cluster'" in CliRunner().invoke(cli, ["undelivered"]).stdout)
+        eventually(lambda: "test-drill-good" in workflows(settings.home))
+        assert 1 < len(dead_letters(settings.home)) < 300, "neither event has waited for the end of the flood"
+        waited = CliRunner().invoke(cli, ["wait", "test-drill-k"])
+        assert waited.exit_code == 1 and "unknown parameter 'clutser'" in " ".join(waited.output.split())
 
 
 async def test_existing_run_with_other_parameters_is_not_treated_as_delivered(

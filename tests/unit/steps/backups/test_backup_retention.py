@@ -165,3 +165,8 @@ def test_rules_are_parsed_from_text() -> None:
     for wrong in ("keep-dayly=1", "keep-daily", "keep-daily=-1", "keep-daily=x", "cluster=demo", "keep-daily=1;x"):
         with pytest.raises(BadParameters, match="the annotation has"):
             RetentionRules().with_text(wrong, "the annotation")
+
+
+def test_keep_hourly_keeps_the_newest_backup_of_each_hour() -> None:
+    candidates = [Candidate(f"b{n}", NOW - timedelta(minutes=20 * n)) for n in range(1, 12)]
+    assert kept(candidates, NONE.with_text("keep-hourly=3", "")) == {"b1", "b4", "b7"}

@@ -1,4 +1,4 @@
-"""A manual run never hides or resolves the failure of a scheduled one."""
+"""Tests of notifications about runs that no person has started. A manual run never hides their failures."""
 
 import json
 from datetime import timedelta
@@ -51,3 +51,19 @@ def test_scheduled_success_resolves_a_failure_that_an_older_release_stored() -> 
     condition = {"cluster": "demo", "since": at, "last": at, "told": at, "count": 1, "causes": ["0"]}
     state = load(json.dumps({"since": at, "seen": {}, "conditions": {MANUAL_KEY: condition}, "queue": []}))
     assert sweep(state, 9, workflow("next", "Succeeded", 9, labels=SCHEDULED)) == [(RECOVERY, MANUAL_KEY, False)]
+
+
+def test_auto_repair_reports_each_cure_and_each_new_reason_to_stop() -> None:
+    state, hours = State(), iter(range(9))
+
+    def levels(outcome, summary="", reasons=""):
+        minute, outputs = 60 * next(hours), {"outcome": outcome, "summary": summary, "reasons": reasons}
+        run = workflow(f"run-{minute}", "Succeeded", minute, template="auto-repair", outputs=outputs)
+        return [level for level, _, _ in sweep(state, minute, run)]
+
+    assert levels("unneeded") == []
+    assert levels("healed", reasons="The group is down.") == [RECOVERY]
+    assert levels("stopped", "The run failed. It did not help.", "The group is down.") == [PROBLEM]
+    assert levels("stopped", "It did not help.") == []
+    assert levels("stopped", "The kill switch is off.") == [PROBLEM]
+    assert levels("unneeded") == [RECOVERY]

@@ -15,6 +15,7 @@ from steps.cluster.repair.state import FORCING, Pod, Status, Survey
 from steps.cluster.topology import Member, View
 from steps.orchestration.diagnosis.group import outsider_advice, repair_advice
 from steps.orchestration.diagnosis.resources import Resources
+from steps.runbooks.repair_cluster.automatic import restricted
 from steps.runbooks.repair_cluster.wording import describe_plan, scope
 
 GROUP = "8a94f357-aab4-11df-86ab-c80aa9420000"
@@ -396,3 +397,30 @@ def test_approval_covers_more_lost_transactions_and_a_restart_by_the_operator():
     assert beyond_approval(few, many, replace(ACCEPT, winner=B)) == []
     down = survey(server(A), server(B), server(C))
     assert beyond_approval(down, survey(server(A, 9), server(B, online=(B, C)), server(C, online=(B, C)))) == []
+
+
+def automatic(*members, request=None):
+    state, request = survey(*members), request or Request()
+    assert not make_plan(state, request).refusals
+    return restricted(state, request, make_plan(state, request))
+
+
+def test_automatic_repair_restarts_a_group_and_leaves_settings_alone():
+    assert steps(automatic(*map(server, PODS))) == [f"bootstrap {A}", f"rejoin {B}", f"rejoin {C}"]
+    offline = server(B, online=(A, B), lockouts=("offline_mode",))
+    assert steps(automatic(server(A, online=(A, B)), offline, server(C))) == [f"rejoin {C}"]
+
+
+@pytest.mark.parametrize(
+    ("members", "wanted", "reason"),
+    [
+        ((server(A), server(B), STOPPED), ACCEPT, "discard"),
+        ((server(A, online=(A,), lost=(B, C)), server(B), server(C)), None, "force a quorum"),
+        ((server(A, 11), server(B, online=(B,), lost=(A, C)), server(C)), None, "stop Group Replication"),
+        ((server(A, online=(A, B)), server(B, online=(A, B)), server(C, 11)), None, "out of the group"),
+        ((server(A, online=(A,), lockouts=("read_only",)), server(B), server(C)), None, "turn off read_only"),
+        ((server(A, later_lockouts=("offline_mode",)), server(B), server(C)), None, "turn off offline_mode"),
+    ],
+)
+def test_automatic_repair_leaves_decisions_to_a_person(members, wanted, reason):
+    assert reason in "; ".join(automatic(*members, request=wanted).refusals)

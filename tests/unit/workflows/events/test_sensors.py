@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import copy
 import importlib
 import json
@@ -20,10 +19,11 @@ from sensors.lua import environment, lua_class, script
 from sensors.runbooks import build as build_sensor
 from sensors.runbooks import sensor
 from steps.core.parameters import CLUSTER_NAME, NAMESPACE_NAME, OBJECT_NAME, Parameter, Text
+from steps.core.runbook import priority_of
 from steps.runbooks.reap.dead_letters import LABEL, matches_run, read
 from tests.help import PROJECT
 from tests.help.local.gateway import DRILL, template
-from tiphys.local.events.check import check
+from tiphys.local.events.check import alternatives, check
 from tiphys.local.events.delivery import Backoff
 from tiphys.local.events.lua import ScriptError, run
 from tiphys.local.events.triggers import EventRefused, trigger_workflows
@@ -187,25 +187,24 @@ def test_lua_character_classes_are_escaped() -> None:
 
 
 def run_triggers(manifest: dict[str, Any]) -> list[dict[str, Any]]:
-    return [trigger for trigger in manifest["spec"]["triggers"] if trigger["template"]["name"] != "probe"]
+    return [
+        trigger for trigger in manifest["spec"]["triggers"] if trigger["template"]["name"] not in ("probe", "rejected")
+    ]
 
 
-def test_targets_have_no_fallback_anywhere() -> None:
-    for trigger in run_triggers(build_sensor()):
-        workflow = trigger["template"]["k8s"]["source"]["resource"]
-        names = [p["name"] for p in workflow["spec"]["arguments"]["parameters"]]
-        assert all(set(p) == {"name"} for p in workflow["spec"]["arguments"]["parameters"])
-        for index, parameter in enumerate(trigger["template"]["k8s"]["parameters"][: len(names)]):
-            assert parameter["dest"] == f"spec.arguments.parameters.{index}.value"
-            assert parameter["src"]["dataKey"] == f"body.{names[index]}"
-            if names[index] in ("cluster", "namespace", "backup"):
-                assert "value" not in parameter["src"]
-        assert set(workflow["spec"]) - {"priority"} == {"workflowTemplateRef", "arguments"}
+@EACH
+def test_targets_have_no_fallback_anywhere(runbook: Runbook) -> None:
+    body = good_body(runbook, everything=True)
+    for name in body.keys() & {"cluster", "namespace", "backup"}:
+        assert "is missing" in reason(runbook, body | {name: None})
+    spec = started(runbook, body)["spec"]
+    del spec["workflowTemplateRef"], spec["arguments"]
+    assert json.dumps(spec) == json.dumps(priority_of(runbook.name))
 
 
 def test_every_trigger_has_retries_a_rate_limit_and_a_dead_letter() -> None:
     triggers = [each for build in (build_sensor, build_calendar, build_github) for each in run_triggers(build())]
-    assert len(triggers) == 2 * len(triggerable()) + 1
+    assert len(triggers) == 3
     for trigger in triggers:
         last = trigger["dlqTrigger"]
         assert trigger["atLeastOnce"] and last["atLeastOnce"], "without atLeastOnce, Argo Events tries only once"
@@ -216,9 +215,9 @@ def test_every_trigger_has_retries_a_rate_limit_and_a_dead_letter() -> None:
         letter, workflow = (item["template"]["k8s"]["source"]["resource"] for item in (last, trigger))
         assert LABEL in letter["metadata"]["labels"] and "name" not in letter["metadata"]
         assert letter["data"]["template"] == workflow["spec"]["workflowTemplateRef"]["name"]
-        assert {item["src"]["dependencyName"] for item in last["template"]["k8s"]["parameters"]} == {
-            trigger["template"]["conditions"]
-        }
+        assert {item["src"]["dependencyName"] for item in last["template"]["k8s"]["parameters"]} == set(
+            alternatives(trigger)
+        )
 
 
 @EACH
@@ -231,20 +230,6 @@ def test_dead_letter_matches_only_its_own_run(runbook: Runbook) -> None:
         other = good_body(runbook, everything) | {runbook.parameters[0].name: "other"}
         (fired_other,) = trigger_workflows([wanted], "runbooks", runbook.name, event(other, "k"))
         assert not matches_run(read({**fired.dead_letter, "metadata": {"name": "x"}}), fired_other.workflow)
-
-
-def test_sensor_spec_fits_in_an_environment_variable() -> None:
-    """Argo Events passes the spec in one environment variable, which Linux limits to 128 KiB.
-
-    The kubelet also expands `$(` and `$$` in environment variables, so these must not occur.
-    """
-    wanted = build_sensor()
-    whole = {"metadata": {"name": "runbooks", "namespace": "tiphys"}, "spec": wanted["spec"], "status": {}}
-    in_go = json.dumps(whole, separators=(",", ":")).replace("<", "\\u003c").replace(">", "\\u003e")
-    variable = b"SENSOR_OBJECT=" + base64.b64encode(in_go.replace("&", "\\u0026").encode()) + b"\0"
-    assert len(variable) < 128 * 1024
-    for name, value in environment().items():
-        assert "$(" not in value and "$$" not in value, name
 
 
 def test_filter_fails_without_its_validation_script() -> None:

@@ -22,6 +22,7 @@ from tests.help.cluster.group_cluster import run
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import GROUP, ROOT
 from tests.help.runbooks.approval import ask_and_approve
+from tests.help.runbooks.automatic import mark_automatic
 from tests.help.waiting import eventually
 
 
@@ -58,6 +59,20 @@ def test_keep_zero_also_purges_the_current_file(group):
     eventually(lambda: len({run(server, "SELECT @@gtid_executed")[0] for server in group}) == 1)
     purge()
     assert current not in names(group[0]) and [len(names(server)) for server in group] == [1, 1, 1]
+
+
+def test_automatic_purge_keeps_the_last_day_and_accepts_nothing(group, kube, monkeypatch):
+    mark_automatic(kube, "automatic", "purge-binlogs", "demo")
+    monkeypatch.setenv("TIPHYS_WORKFLOW", "automatic")
+    assert purge("0").freed_bytes == 0
+    kube.annotate("innodbclusters", "demo", {"tiphys.dev/auto-repair-keep-binlogs": "0"})
+    kube.patch_cluster("demo", {"spec": {"instances": 4}})
+    assert purge("0", "unreachable").freed_bytes == 0
+    kube.patch_cluster("demo", {"spec": {"instances": 3}})
+    assert purge("0").freed_bytes > 0
+    kube.annotate("innodbclusters", "demo", {"tiphys.dev/auto-repair": None})
+    with pytest.raises(Refused, match="does not allow purge-binlogs"):
+        purge("0")
 
 
 def test_lagging_member_keeps_what_it_lacks(group):

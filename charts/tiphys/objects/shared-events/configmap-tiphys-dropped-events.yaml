@@ -1,0 +1,9 @@
+# Rendered by `tiphys render` from the source of manifests/base; do not change this file.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: tiphys-dropped-events
+  labels:
+    app.kubernetes.io/part-of: tiphys
+    tiphys.dev/part: events
+  namespace: '@NAMESPACE@'

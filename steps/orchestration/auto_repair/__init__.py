@@ -1,0 +1,1 @@
+"""The parts of automatic repairs that other runbooks use. See docs/auto-repair.md."""
