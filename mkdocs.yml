@@ -75,6 +75,7 @@ nav:
       - import.md
       - point-in-time.md
       - advice.md
+      - auto-repair.md
       - cluster-down.md
       - disaster-recovery.md
   - Operate:

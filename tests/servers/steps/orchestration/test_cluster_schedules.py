@@ -53,5 +53,5 @@ def test_declared_schedule_is_started_by_reap_and_shown_by_the_cli(kube):
     assert {"name": "exclude", "value": "logs.*"} in run["spec"]["arguments"]["parameters"]
     assert run["spec"]["ttlStrategy"]["secondsAfterSuccess"] == 7200
     before = datetime.now(UTC)
-    [row] = json.loads(CliRunner().invoke(cli, ["clusters", "--json"]).stdout)
+    [row] = json.loads(CliRunner().invoke(cli, ["clusters", "--json"]).stdout)["clusters"]
     assert datetime.fromisoformat(row["next_backup"]) > before

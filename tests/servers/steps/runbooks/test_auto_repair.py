@@ -45,7 +45,8 @@ def repair(kube, monkeypatch):
     def run(*checks, operator_seconds=0):
         results = itertools.chain(checks, itertools.repeat(checks[-1]))
         monkeypatch.setattr(step, "examine", lambda *_: checked(next(results)))
-        outputs = step.auto_repair.function("tiphys", "demo", operator_seconds, 600)
+        options = step.AutoRepairOptions(namespace="tiphys", cluster="demo", operator_seconds=operator_seconds)
+        outputs = step.AutoRepair(options).run()
         take_offered()
         return outputs
 

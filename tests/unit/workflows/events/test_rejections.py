@@ -48,17 +48,17 @@ def test_invalid_body_leaves_its_reason_but_no_secret_or_command(body, reason):
 
 
 def test_known_values_stay_text_and_are_cut():
-    [letter] = letters({"cluster": "x" * 99, "fault": '{{a}}"\\\n'})
-    assert letter.parameters == {"cluster": "x" * 60 + "...", "fault": '{{a}}"\\\n'}
+    [letter] = letters({"cluster": "x" * 99, "fault": '{{a}}"\\\nb'})
+    assert letter.parameters == {"cluster": "x" * 60 + "...", "fault": '{{a}}"\\\nb'}
 
 
 def test_invalid_key_names_no_run():
-    [letter] = letters({"cluster": "a"}, key="Not Valid")
+    [letter] = letters({"cluster": "a"}, key="Not Valid", route="backup")
     assert "Idempotency-Key" in letter.reason and not letter.workflow
 
 
 def test_valid_event_and_resolved_alert_leave_no_letter():
-    assert letters({"cluster": "a"}) == letters({"alerts": []}, route="alertmanager") == []
+    assert letters({"cluster": "a"}, route="backup") == letters({"alerts": []}, route="alertmanager") == []
     assert "no list `alerts`" in letters({"text": "hunter2"}, route="alertmanager")[0].reason
 
 
