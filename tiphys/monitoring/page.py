@@ -88,7 +88,8 @@ If you uninstall Tiphys from a namespace, silence `TiphysCheckNotReporting`, `Ti
 
 The parameter `max-age-hours` of the CronWorkflow `nightly-backup` is the age limit for the schedule, the checks and the
 alerts in its namespace. If you back up less often, raise it along with the schedule. If it is 0, or the CronWorkflow
-does not exist, the checks and alerts use the default. The alerts follow a change after the next check.
+does not exist, the checks and alerts use the default. The alerts follow a change after the next check. A cluster with
+[its own schedule](backups.md#a-schedule-for-one-cluster) has its own limit.
 
 The alerts take the newest usable backup from the last check, which reads the bucket. `TiphysBackupTooOld` or
 `TiphysNeverBackedUp` therefore fires under the same condition as the [finding](check-cluster.md) `backups`:
