@@ -230,4 +230,5 @@ def test_webhook_parameters_are_the_released_ones() -> None:
     lines = (PROJECT / "tests/data/released-webhook-parameters.txt").read_text().splitlines()
     expected: dict[str, Any] = {name: parameters for name, *parameters in map(str.split, lines)}
     expected["restore"].append("dry-run")
+    expected["switch-primary"].append("off-node")
     assert {each.name: [parameter.name for parameter in each.parameters] for each in triggerable()} == expected

@@ -26,7 +26,7 @@ def kube_with(server_version, router_version):
         ("statefulsets", "db"): {"spec": {"template": pod("", server_version)}},
         ("deployments", "db-router"): {"spec": {"template": pod("", router_version, "router")}},
     }
-    return SimpleNamespace(get=lambda *key: objects[key], find=lambda *key: objects.get(key))
+    return SimpleNamespace(namespace="shop", get=lambda *key: objects[key], find=lambda *key: objects.get(key))
 
 
 @pytest.mark.parametrize(

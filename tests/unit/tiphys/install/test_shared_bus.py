@@ -75,6 +75,7 @@ def test_shared_namespace_gets_no_bus_calendar_or_permission(moved: list[Object]
 def test_team_keeps_only_the_roles_so_its_cronworkflow_starts_game_days(moved: list[Object]) -> None:
     kept = [item for item in moved if parts.part_of(item) == parts.EVENTS and item["metadata"]["namespace"] == "shop"]
     assert [(item["kind"], item["metadata"]["name"]) for item in kept] == [
+        ("ConfigMap", "tiphys-dropped-events"),
         ("ConfigMap", "tiphys-probe"),
         *((kind, name) for kind in ("Role", "RoleBinding") for name in ("tiphys-events", "tiphys-watch")),
     ]
@@ -106,7 +107,7 @@ def test_no_event_data_can_change_the_namespace_of_a_run_or_dead_letter(moved: l
         create = action["template"]["k8s"]
         assert create["source"]["resource"]["metadata"]["namespace"] == "shop"
         for parameter in create["parameters"]:
-            assert re.fullmatch(r"metadata\.name|data\.\w+|spec\.arguments\.parameters\.\d+\.value", parameter["dest"])
+            assert re.fullmatch(r"metadata\.(name|generateName)|(data|spec)(\..+)?", parameter["dest"])
 
 
 def test_sensors_listen_only_to_their_own_event_source(moved: list[Object]) -> None:

@@ -74,7 +74,9 @@ def test_a_default_deadline_does_not_end_a_long_step(name, values):
 def test_schedules_and_sensors_start_only_what_strict_allows():
     specs = [item["spec"]["workflowSpec"] for item in manifests("CronWorkflow").values()]
     for sensor in manifests("Sensor").values():
-        resources = (item["template"]["k8s"]["source"]["resource"] for item in sensor["spec"]["triggers"])
+        # The trigger `run` gets its spec from a script, whose result test_sensors.py checks for every runbook.
+        fixed = [item["template"] for item in sensor["spec"]["triggers"] if item["template"]["name"] != "run"]
+        resources = (item["k8s"]["source"]["resource"] for item in fixed)
         specs += [resource["spec"] for resource in resources if resource["kind"] == "Workflow"]
     assert len(specs) > 6
     for spec in specs:
