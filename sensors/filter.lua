@@ -4,7 +4,7 @@ local event, rules = ...
 local function show(value)
   local text = tostring(value)
   -- Truncate at a character boundary, so that the reason is valid UTF-8.
-  if #text > 60 then text = text:sub(1, 60):gsub("[\128-\255]+$", "") .. "..." end
+  if #text > 60 then text = text:sub(1, 60):gsub("[\192-\255][\128-\191]*$", "") .. "..." end
   return "'" .. text .. "'"
 end
 

@@ -33,7 +33,7 @@ spec:
             local event, rules = ...
             local function show(value)
             local text = tostring(value)
-            if #text > 60 then text = text:sub(1, 60):gsub("[\128-\255]+$", "") .. "..." end
+            if #text > 60 then text = text:sub(1, 60):gsub("[\192-\255][\128-\191]*$", "") .. "..." end
             return "'" .. text .. "'"
             end
             local function check_form(rule, value)
