@@ -15,10 +15,11 @@ spec:
     replicas: 1
     # The default of 1MB is too small for a request with 500 alerts from Grafana.
     maxPayload: 4MB
-    # Above 512 MiB, the stream discards its oldest events. Argo Events reads maxBytes only as a plain number.
+    # Above 128 MiB, the stream discards its oldest events. With 512 MiB, a burst of large alerts exceeded the memory
+    # limit below. Argo Events reads maxBytes only as a plain number.
     streamConfig: |
       replicas: 1
-      maxBytes: 536870912
+      maxBytes: 134217728
     # Without a volume, the streams are lost with the pod, and running EventSources and Sensors do not recreate them.
     persistence:
       accessMode: ReadWriteOnce

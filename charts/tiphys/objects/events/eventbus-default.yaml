@@ -68,5 +68,5 @@ spec:
         type: RuntimeDefault
     streamConfig: |
       replicas: 1
-      maxBytes: 536870912
+      maxBytes: 134217728
     version: latest

@@ -9,7 +9,7 @@ spec:
     replicas: 3
     streamConfig: |
       replicas: 3
-      maxBytes: 536870912
+      maxBytes: 134217728
     persistence:
       accessMode: ReadWriteOnce
       volumeSize: 5Gi

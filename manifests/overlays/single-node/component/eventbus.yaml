@@ -8,4 +8,4 @@ spec:
     replicas: 1
     streamConfig: |
       replicas: 1
-      maxBytes: 536870912
+      maxBytes: 134217728
