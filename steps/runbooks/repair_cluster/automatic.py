@@ -23,7 +23,8 @@ def restricted(survey: Survey, request: Request, plan: Plan) -> Plan:
             reasons.append(action.text)
     actions = tuple(each for each in plan.actions if each.kind is not Kind.UNLOCK)
     source = survey.servers.get(plan.source)
-    if (plan.actions and not actions) or (source and (source.lockouts or source.later_lockouts)):
+    only_unlocks = actions != plan.actions and all(each.kind is Kind.WAIT for each in actions)
+    if only_unlocks or (source and (source.lockouts or source.later_lockouts)):
         reasons.append(f"turn off {join_names(survey.lockouts)}, which may be set on purpose")
     refusals = [f"an automatic repair does not {reason}" for reason in reasons]
     return replace(plan, actions=actions, refusals=(*plan.refusals, *refusals))

@@ -405,6 +405,12 @@ def automatic(*members, request=None):
     return restricted(state, request, make_plan(state, request))
 
 
+def test_automatic_repair_does_not_wait_for_a_primary_that_is_super_read_only():
+    primary = server(A, online=PODS, lockouts=("super_read_only",))
+    primary = replace(primary, view=replace(primary.view, writable=False))
+    assert "turn off super_read_only" in automatic(primary, server(B, online=PODS), server(C, online=PODS)).refusals[0]
+
+
 def test_automatic_repair_restarts_a_group_and_leaves_settings_alone():
     assert steps(automatic(*map(server, PODS))) == [f"bootstrap {A}", f"rejoin {B}", f"rejoin {C}"]
     offline = server(B, online=(A, B), lockouts=("offline_mode",))
