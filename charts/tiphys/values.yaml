@@ -16,6 +16,16 @@ s3:
   # The Secret with the keys bucket, endpoint, region, accessKey and secretKey. Only bucket is required.
   existingSecret: tiphys-s3
 
+# Store backups and reports on a volume instead of a bucket. Set size or existingClaim. See docs/backup-volume.md.
+backupVolume:
+  # Size of a new claim, such as 100Gi. Uninstalling keeps the claim.
+  size: ""
+  existingClaim: ""
+  # The versitygw image with its tag. Default: the tested version.
+  image: ""
+  # Create the S3 Secret with generated keys. Disable this with Argo CD, where each rendering would change them.
+  createSecret: true
+
 backupKey:
   # The Secret with the encryption key. Backups are encrypted only if this Secret exists.
   existingSecret: tiphys-backup-key
@@ -86,7 +96,8 @@ tolerations: []
 nodeSelector: {}
 
 # Changes to the requests and limits in docs/install.md. `none` removes one. The key `all` applies to every container.
-# The keys steps, measuring, reading, copying, archiver, executor, events, bus and busSidecars override it. For example:
+# The keys steps, measuring, reading, copying, archiver, executor, events, bus, busSidecars and gateway override it.
+# For example:
 #   all:
 #     limits: {cpu: none}
 #   copying:

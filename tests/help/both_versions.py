@@ -21,6 +21,7 @@ WITHOUT_MYSQL = {
     "test_set_config_undo",
     "test_shared_bucket",
     "test_verify_scratch",
+    "test_volume_gateway",
 }
 """The files about those subjects that start no MySQL server, so that a second run would show nothing new."""
 

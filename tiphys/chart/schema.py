@@ -23,6 +23,11 @@ _KEY = rf"({_OBJECT_NAME}/)?{_LABEL_VALUE}"
 _PATH_PART = r"[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*"
 _REPOSITORY = rf"([A-Za-z0-9.-]+(:[0-9]+)?/)?{_PATH_PART}(/{_PATH_PART})*"
 _QUANTITY = r"([0-9]+(\.[0-9]+)?|\.[0-9]+)(m|k|[MGT]|[KMGT]i)?"
+BACKUP_VOLUME = {
+    "size": ("[1-9][0-9]*[MGT]i?", "a size such as 100Gi"),
+    "existingClaim": (_OBJECT_NAME, "the name of a PersistentVolumeClaim"),
+    "image": (rf"{_REPOSITORY}(:[\w.-]+)?(@sha256:[0-9a-f]{{64}})?", "an image such as example.com/versitygw:v1.8.0"),
+}
 
 _BOOLEAN = {"type": "boolean"}
 _STRING = {"type": "string"}
@@ -63,6 +68,7 @@ def values_schema(objects: list[Object]) -> Object:
             | {"type": ["string", "object"], "pattern": f"^{_OBJECT_NAME}$", "required": ["name"]},
         },
         "s3": _fields(existingSecret=_matching(_OBJECT_NAME)),
+        "backupVolume": _fields(createSecret=_BOOLEAN, **{key: _empty_or(it[0]) for key, it in BACKUP_VOLUME.items()}),
         "backupKey": _fields(existingSecret=_matching(_OBJECT_NAME)),
         "notifications": _fields(existingSecret=_matching(_OBJECT_NAME)),
         "artifactRepository": _fields(

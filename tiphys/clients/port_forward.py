@@ -1,4 +1,4 @@
-"""Forwards one local connection to a pod through the Kubernetes API.
+"""Forwards local connections to a pod through the Kubernetes API.
 
 The official client opens the WebSocket. Its own relay is not used, because it buffers without a limit if the pod sends
 faster than the caller reads.
@@ -17,6 +17,7 @@ from typing import Any
 from websocket import ABNF, WebSocketException
 
 from tiphys.clients.cluster import Cluster
+from tiphys.errors import ToolError
 
 LOOPBACK = "127.0.0.1"
 _DATA = b"\0"
@@ -25,17 +26,32 @@ _DATA = b"\0"
 
 @contextmanager
 def forward(api: Cluster, pod: str, port: int) -> Iterator[int]:
-    """Yield a port on `LOOPBACK`. The first connection to it is forwarded to `port` of the pod."""
+    """Yield a port on `LOOPBACK`. Each connection to it is forwarded to `port` of the pod."""
+
+    def accept(listener: socket.socket, websocket: Any) -> None:
+        with suppress(OSError, ToolError), listener:
+            while True:
+                local = listener.accept()[0]
+                arguments = (local, websocket or api.open_port_forward(pod, port))
+                threading.Thread(target=_relay, args=arguments, daemon=True).start()
+                websocket = None
+        if websocket:
+            websocket.shutdown()
+
     with socket.create_server((LOOPBACK, 0)) as listener:
         websocket = api.open_port_forward(pod, port)
-        threading.Thread(target=_relay, args=(listener, websocket), daemon=True).start()
-        yield listener.getsockname()[1]
+        threading.Thread(target=accept, args=(listener, websocket), daemon=True).start()
+        try:
+            yield listener.getsockname()[1]
+        finally:
+            with suppress(OSError):  # On Linux, closing a socket does not interrupt `accept`.
+                listener.shutdown(socket.SHUT_RDWR)
 
 
-def _relay(listener: socket.socket, websocket: Any) -> None:
+def _relay(local: socket.socket, websocket: Any) -> None:
     """Copy data in both directions. The local client sees any failure as a closed connection."""
     remote, started = websocket.sock, False
-    with suppress(OSError, WebSocketException), remote, listener.accept()[0] as local:
+    with suppress(OSError, WebSocketException), remote, local:
         while True:
             is_buffered = isinstance(remote, ssl.SSLSocket) and remote.pending()
             if local in ([] if is_buffered else select.select([local, remote], [], [])[0]):

@@ -5,16 +5,20 @@ If the Secret has no keys because the steps use a workload identity, the user's 
 
 from __future__ import annotations
 
+import atexit
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from typing import Any
 
+from steps.clients.kube.pods import is_ready, name_of
+from steps.clients.s3 import gateway
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import translate_errors
 from steps.clients.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings
 from steps.core.errors import BadParameters, StepError
 from tiphys.clients.cluster import Cluster
+from tiphys.clients.port_forward import LOOPBACK, forward
 from tiphys.clients.secret_names import secret_name
 from tiphys.errors import NotFound, ToolError
 
@@ -83,11 +87,23 @@ def settings_of(cluster: Cluster, endpoint: str | None = None) -> Settings:
     environment = {variable.name: origins[variable.origin].get(variable.key, "") for variable in VARIABLES}
     if endpoint:
         environment["S3_ENDPOINT"] = endpoint
+    elif environment["S3_ENDPOINT"] == gateway.endpoint(cluster.namespace):
+        environment["S3_ENDPOINT"] = _forward_to_gateway(cluster)
     try:
         settings = Settings.read(environment)
     except BadParameters as error:
         raise ToolError(str(error)) from error
     return replace(settings, timeout=min(settings.timeout, TIMEOUT_SECONDS))
+
+
+def _forward_to_gateway(cluster: Cluster) -> str:
+    """Return a local URL of the backup volume's gateway, which works until the process ends."""
+    selector = f"app.kubernetes.io/name={gateway.NAME}"
+    if not (pod := next(filter(is_ready, cluster.list("pods", selector)), None)):
+        raise ToolError(f"the backup volume has no ready pod: kubectl -n {cluster.namespace} get pods -l {selector}")
+    stack = ExitStack()
+    atexit.register(stack.close)
+    return f"http://{LOOPBACK}:{stack.enter_context(forward(cluster, name_of(pod), gateway.PORT))}"
 
 
 def _hint(settings: Settings, error: StepError) -> str:

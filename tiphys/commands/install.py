@@ -85,6 +85,9 @@ WAITED_FOR = ("workflows-controller", "events-controller", "event-bus-version")
 )
 @instance_option
 @s3_options
+@click.option("--backup-volume", metavar="SIZE", default="", help="Store backups on a volume of this size, or `none`.")
+@click.option("--backup-claim", metavar="NAME", default="", help="Store backups on this PersistentVolumeClaim.")
+@click.option("--backup-gateway-image", metavar="IMAGE", default="", help="versitygw image for the backup volume.")
 @click.option("--force-conflicts", is_flag=True, help="Overwrite fields that are owned by other field managers.")
 @click.option("--skip-checks", is_flag=True, help="Skip the checks of `tiphys doctor`.")
 @click.option("--wait/--no-wait", "then_wait", default=True, help="Wait until Tiphys is ready. [default: wait]")
@@ -118,6 +121,9 @@ def install(
     events_namespace: str = "",
     only_node_permissions: bool = False,
     values_file: IO[str] | None = None,
+    backup_volume: str = "",
+    backup_claim: str = "",
+    backup_gateway_image: str = "",
 ) -> None:
     """Install Tiphys in a cluster, or upgrade it to this version.
 
@@ -126,6 +132,7 @@ def install(
     The command is safe to run again.
     """
     from tiphys.install import apply, bus, credentials, existing, order, pack, plan, ready, report_encryption, selection
+    from tiphys.install.backup_volume import resolve, restart_for_new_keys
 
     refuse_local(kube)
     if only_node_permissions:
@@ -143,9 +150,11 @@ def install(
         pull_secret=pull_secret,
         instance_id=instance_id,
         values=parse_values(values_file),
+        volume={"size": backup_volume, "existingClaim": backup_claim, "image": backup_gateway_image},
     )
     found = existing.read(kube)
     _refuse_helm(kube, found)
+    requested, s3 = resolve(kube, requested, s3)
     selected = selection.select(
         kube, found, requested, selection.Parts(events, node_permissions, events_namespace, kit), s3
     )
@@ -154,6 +163,7 @@ def install(
     options = selected.options
     loaded = pack.load(options, kube.namespace)
     objects = loaded.objects
+    restart_for_new_keys(objects, s3)
     s3_secrets = credentials.s3_objects(s3, options.own_repository) if s3 else []
     if not skip_checks:
         _check_cluster(kube, objects, s3, then_wait and not (dry_run or diff))

@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION
+from steps.clients.s3 import gateway
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.retry import ObjectUnreadable, is_denied, translate_errors
@@ -21,6 +22,7 @@ from tiphys.install.credentials import S3
 
 _CLUSTER_DOMAINS = (".svc", ".svc.cluster.local", ".cluster.local")
 _TYPE_LABEL, _PARAMETER = "workflows.argoproj.io/configmap-type", "Parameter"
+_VOLUME = "backups go to a volume, which is no disaster recovery; copy it off-site with rclone (docs/backup-volume.md)"
 _INSTALL_COMMAND = (
     "AWS_ACCESS_KEY_ID=... AWS_SECRET_ACCESS_KEY=... \\",
     "  tiphys install --s3-bucket NAME --s3-endpoint URL",
@@ -29,16 +31,22 @@ _INSTALL_COMMAND = (
 
 def check(kube: Kube, s3: S3 | None) -> Finding:
     """Check the bucket with the settings in `s3`, or with the cluster's S3 Secret if `s3` is None."""
+    if s3 and s3.endpoint == gateway.endpoint(kube.namespace):  # The install has yet to start the gateway.
+        return Finding("s3", WARNING, _VOLUME)
     config_map = _config_map(kube)
     try:
         settings = _with_prefix(s3.settings(), config_map) if s3 else settings_of(kube.cluster)
-    except Forbidden:
+    except Forbidden as error:
+        if "pods" in error.message:
+            return Finding("s3", WARNING, error.message, (_VOLUME,))
         return Finding("s3", WARNING, f"you do not have permission to read Secret {SECRET} in {kube.namespace}")
     except ToolError as error:
         if not isinstance(error.__cause__, NotFound):
             return Finding("s3", ERROR, error.message)
         text = f"no Secret {SECRET} in {kube.namespace}, so runs cannot store reports or backups and will fail"
-        return Finding("s3", ERROR, text, ("configure a bucket:", *_INSTALL_COMMAND))
+        return Finding(
+            "s3", ERROR, text, ("install with --backup-volume SIZE, or configure a bucket:", *_INSTALL_COMMAND)
+        )
     if settings.prefix and (config_map["metadata"].get("labels") or {}).get(_TYPE_LABEL) != _PARAMETER:
         text = f"Argo cannot read s3-prefix from {CONFIG_MAP}, so it stores reports outside the prefix"
         label = (
@@ -50,6 +58,8 @@ def check(kube: Kube, s3: S3 | None) -> Finding:
     location = f"{folder}bucket {settings.bucket} at {settings.endpoint or 'AWS'}"
     try:
         with open_bucket(settings) as bucket:
+            if settings.bucket == gateway.NAME:
+                return Finding("s3", OK, "the gateway of the backup volume is reachable", (_VOLUME,))
             return Finding("s3", OK, f"{location} is reachable from this machine", _note_on_unprefixed(bucket))
     except ToolError as error:
         cause = error.__cause__

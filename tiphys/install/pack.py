@@ -66,6 +66,7 @@ class InstallOptions:
         own_namespace: Whether to include the Namespace.
         values: The values for pods as JSON (:mod:`tiphys.install.pod_values`), or "".
         repository_missing: Whether the tiphys-artifacts repository neither exists nor is created by this install.
+        volume: The backup volume, with the keys of the chart's value `backupVolume`.
 
     `node_permissions`, `suffixed`, `repository_missing` and the `own_*` flags are not saved. Each install derives them
     from the cluster.
@@ -88,6 +89,7 @@ class InstallOptions:
     own_namespace: bool = True
     values: str = ""
     repository_missing: bool = False
+    volume: dict[str, str] = field(default_factory=dict, hash=False)
 
     def remembered(self) -> dict[str, str]:
         """Serialize the options as ConfigMap data, so that a later install can reuse them."""
@@ -101,6 +103,7 @@ class InstallOptions:
             "events": "" if self.events else "off",
             "events-namespace": self.events_namespace,
             "values": "" if self.values == "{}" else self.values,
+            "backup-volume": json.dumps(self.volume, sort_keys=True) if self.volume else "",
         }
         return values | {key: value for key, value in optional.items() if value}
 
@@ -123,6 +126,7 @@ class InstallOptions:
             events=data.get("events") != "off",
             events_namespace=data.get("events-namespace", ""),
             values=data.get("values", ""),
+            volume=json.loads(data.get("backup-volume", "{}")),
         )
 
 
@@ -167,6 +171,7 @@ def load(options: InstallOptions, namespace: str) -> Pack:
     except kustomize.KustomizeError as error:
         raise ToolError(str(error)) from error
     objects = [manifest for manifest in objects if _is_selected(manifest, options)]
+    objects += _gateway(options, namespace) if options.volume else []
     has_tls = any(certificates(manifest) for manifest in objects)
     for manifest in objects:
         if manifest["kind"] == "Ingress":
@@ -191,6 +196,16 @@ def load(options: InstallOptions, namespace: str) -> Pack:
     if options.events and options.events_namespace:
         objects = move_to_shared_bus(objects, namespace, options.events_namespace)
     return Pack(version("tiphys"), namespace, sorted(objects, key=sort_key))
+
+
+def _gateway(options: InstallOptions, namespace: str) -> list[Object]:
+    claim, account, service, deployment, policy = kustomize.build_layers([folder() / parts.VOLUME], namespace)
+    pod, volume = deployment["spec"]["template"]["spec"], options.volume
+    pod["containers"][0]["image"] = volume.get("image", pod["containers"][0]["image"])
+    pod["volumes"][0]["persistentVolumeClaim"]["claimName"] = volume.get("existingClaim", claim["metadata"]["name"])
+    claim["spec"]["resources"]["requests"]["storage"] = volume.get("size")
+    policies = [policy] if "network-policies" in options.overlays else []
+    return [*([claim] if "size" in volume else []), account, service, deployment, *policies]
 
 
 def _is_selected(manifest: Object, options: InstallOptions) -> bool:

@@ -16,6 +16,7 @@ NODES = "nodes"
 """The node permissions part: cluster-wide RBAC rules for drain drills, which an administrator grants to a namespace."""
 EVENTS = "events"
 """The events part: the event bus, EventSources and Sensors, with their service accounts."""
+VOLUME = "backup-volume"
 NAMESPACE = "namespace"
 
 

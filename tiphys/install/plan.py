@@ -161,7 +161,7 @@ def members(kube: Kube, kinds: Iterable[applyset.GroupKind], namespaces: Iterabl
     versions = kube.preferred()
     selector = f"{applyset.PART_OF}={applyset.set_id(kube.namespace)}"
     others = sorted(namespaces)
-    for group, kind in sorted(kinds):
+    for group, kind in sorted(set(kinds) - {("", "PersistentVolumeClaim")}):  # Backups must never be deleted.
         resources = [item for item in kube.resources_of(versions.get(group, "none/v0")) if item.kind == kind]
         for resource in resources:
             for namespace in (kube.namespace, *(others if resource.namespaced else ())):

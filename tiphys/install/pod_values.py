@@ -8,7 +8,7 @@ from steps.clients.kube.api import Object
 from workflows.building import sizes
 from workflows.building.containers import PROTECTED
 
-SIZES = ("all", *sizes.STEP_SIZES, "executor", "events", "bus", "busSidecars")
+SIZES = ("all", *sizes.STEP_SIZES, "executor", "events", "bus", "busSidecars", "gateway")
 """The keys of the value `resources`."""
 REMOVE = "none"
 """The amount that removes a request or a limit."""
@@ -24,6 +24,10 @@ def apply(objects: list[Object], values: Object) -> None:
             case "EventSource" | "Sensor":
                 _place(manifest["spec"]["template"], values)
                 _resize(manifest["spec"]["template"]["container"], "events", values)
+            case "Deployment":
+                _place(manifest["spec"]["template"]["spec"], values)
+                for container in manifest["spec"]["template"]["spec"]["containers"]:
+                    _resize(container, "gateway", values)
             case "EventBus":
                 _place(manifest["spec"]["jetstream"], values)
                 _adapt_bus(manifest["spec"]["jetstream"], values)

@@ -1,4 +1,4 @@
-"""Waits for Argo Events to start the EventBus, EventSources and Sensors of an install."""
+"""Waits for the EventBus, EventSources, Sensors and backup gateway of an install."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from tiphys.clients.objects import Kube, display_name
 from tiphys.errors import Forbidden
 
 PAUSE_SECONDS = 1.0
-_DEPLOYED = {"EventSource": "eventsource-name", "Sensor": "sensor-name"}
-"""Labels that Argo Events sets on a Deployment. Their value is the name of its EventSource or Sensor."""
+_DEPLOYED = {"EventSource": "eventsource-name", "Sensor": "sensor-name", "Deployment": "app.kubernetes.io/name"}
+"""The label that has an object's name on its Deployment and pods, by the object's kind."""
 _POD_LABELS = {"EventBus": "eventbus-name", **_DEPLOYED}
 SETTLE_SECONDS = 10.0
 """How long new pods must stay ready before the install succeeds.
@@ -91,7 +91,7 @@ def _describe_pods(pods: list[Object]) -> str:
 
 
 def describe(objects: list[Object]) -> str:
-    """Return the names of the EventBuses, EventSources and Sensors in `objects`, separated by commas."""
+    """Return the names of the objects that an install waits for, separated by commas."""
     return ", ".join(display_name(item) for item in objects if item["kind"] in ("EventBus", *_DEPLOYED))
 
 
@@ -99,7 +99,7 @@ def _describe_missing(kube: Kube, manifest: Object) -> str:
     live = kube.find(manifest)
     if live is None:
         return "it no longer exists"
-    if reason := unready(live):
+    if manifest["kind"] != "Deployment" and (reason := unready(live)):
         return reason
     if label := _DEPLOYED.get(manifest["kind"]):
         resource = kube.resource("apps/v1", "Deployment")

@@ -99,6 +99,7 @@ def _merged(requested: InstallOptions, saved: InstallOptions) -> InstallOptions:
         pull_secret="" if requested.pull_secret == images.NONE else requested.pull_secret or saved.pull_secret,
         instance_id=instance.choose(requested.instance_id, saved.instance_id),
         values=requested.values or saved.values,
+        volume=requested.volume,
     )
 
 

@@ -22,7 +22,7 @@
     {{- include "tiphys.pods" (list $values .object.spec "podMetadata") }}
     {{- include "tiphys.steps" (list $values .object.spec) }}
     {{- /* Without a bucket, Argo uses its default repository. See tiphys/install/artifacts.py. */}}
-    {{- if and $values.artifactRepository.bucket (hasKey .object.metadata.labels "tiphys.dev/artifacts") }}
+    {{- if and (or $values.artifactRepository.bucket (include "tiphys.gateway" .root)) (hasKey .object.metadata.labels "tiphys.dev/artifacts") }}
       {{- $_ := set .object.spec "artifactRepositoryRef" (dict "configMap" "tiphys-artifacts" "key" "default") }}
     {{- end }}
   {{- else if eq $kind "CronWorkflow" }}
@@ -85,8 +85,8 @@
   {{- if $secrets }}
     {{- $_ := set .object "imagePullSecrets" $secrets }}
   {{- end }}
-  {{- /* The annotations usually grant access to the bucket, which the pods of Argo Events do not need. */}}
-  {{- if ne (get .object.metadata.labels "tiphys.dev/part") "events" }}
+  {{- /* The annotations usually grant access to the bucket, which only steps need. */}}
+  {{- if not (has (get .object.metadata.labels "tiphys.dev/part") (list "events" "backup-volume")) }}
     {{- include "tiphys.add" (list .object.metadata "annotations" .root.Values.serviceAccount.annotations) }}
   {{- end }}
 {{- end }}

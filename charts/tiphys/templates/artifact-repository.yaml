@@ -1,5 +1,9 @@
 {{- /* The same repository as in tiphys/install/credentials.py. */}}
-{{- with .Values.artifactRepository }}
+{{- $repository := .Values.artifactRepository }}
+{{- with include "tiphys.gateway" . }}
+  {{- $repository = dict "bucket" "tiphys-backup-volume" "endpoint" . "region" "us-east-1" }}
+{{- end }}
+{{- with $repository }}
 {{- if .bucket }}
 {{- $secret := $.Values.s3.existingSecret }}
 {{- $url := .endpoint | default "https://s3.amazonaws.com" | urlParse }}

@@ -8,6 +8,7 @@ from steps.backups.catalog.listing import Catalog
 from steps.backups.status.backups import backup_status
 from steps.backups.status.binlog_checks import read_archiving
 from steps.backups.status.max_age import read_backup_limit
+from steps.backups.status.volume import check_backup_volume
 from steps.cluster.client import Kube
 from steps.cluster.health.accounts import check_accounts
 from steps.cluster.health.declared import judge_declaration, suggest_protection
@@ -84,6 +85,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         comparison=diagnosis.comparison,
         declaration=[*judge_declaration(declarations, snapshot.cluster), *suggest_protection(resource)],
         accounts=check_accounts(kube, snapshot.topology, credentials, timeout),
+        backup_volume=check_backup_volume(cluster),
     )
 
 

@@ -48,6 +48,7 @@ class Inspection:
     declaration: Sequence[Finding] = ()
     accounts: Sequence[Finding] = ()
     diagnosis: Diagnosis = field(default_factory=Diagnosis)
+    backup_volume: Sequence[Finding] = ()
 
 
 BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
@@ -95,7 +96,7 @@ DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
         inspection.placement, inspection.facts.topology
     ),
     "notes": lambda inspection: placement.judge_notes(inspection.placement, bool(inspection.facts.writers_by_mode)),
-    "protection": lambda inspection: judge_backups(inspection.protection),
+    "protection": lambda inspection: [*inspection.backup_volume, *judge_backups(inspection.protection)],
     "binlogs": lambda inspection: judge_archiving(inspection.archiving, inspection.protection),
     "recovery": lambda inspection: judge_recovery(inspection.servers),
     "XA transactions": lambda inspection: judge_prepared(inspection.servers),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Iterator, Sequence
 
+from steps.clients.s3 import gateway
 from steps.cluster.policy.settings import SETTINGS
 from steps.core.report.text import DRY_RUN, WIDTH, counted, counted_or_no, join_names
 from steps.drills.faults.drain.eviction import FINISHED, MARGIN_SECONDS, OWN_STEP, Action, Decision, servers_that_wait
@@ -87,6 +88,8 @@ def _plan_items(
     yield "evicts", f"{counted_or_no(len(inventory.to_evict), 'pod')} within {seconds} s ({source}):"
     for decision in inventory.to_evict:
         yield "", f"- {decision.namespace}/{decision.pod}: {_describe_eviction(inventory, decision)}"
+        if decision.pod.startswith(f"{gateway.NAME}-"):
+            yield "warning", "that pod serves a backup volume; backups, archiving and reports fail until it runs again"
     yield from (("triggers", text) for text in inventory.event_pods)
     yield from _skipped_pods(inventory)
     for budget in inventory.budgets:

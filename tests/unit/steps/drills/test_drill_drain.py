@@ -67,6 +67,12 @@ def test_plan_names_the_evicted_pods_of_argo_events(label: str, volume: str, tex
     assert describe_event_pod({"metadata": {"name": "p"}, "spec": {}}) == ""
 
 
+def test_plan_warns_if_the_gateway_of_a_backup_volume_is_evicted() -> None:
+    for decision in (EVICTED, SKIPPED):
+        inventory = found(decisions=[EVICTED, replace(decision, pod="tiphys-backup-volume-5d9c-x2x4q")])
+        assert ("serves a backup volume" in plan_text(drained(), inventory)) is (decision is EVICTED)
+
+
 def test_node_with_one_member_is_accepted_and_the_plan_lists_its_pods() -> None:
     finished = Decision("tiphys", "step-of-an-earlier-run", "uid-3", Action.SKIP, FINISHED)
     decisions = [EVICTED, SKIPPED, finished, replace(finished, uid="uid-4")]
