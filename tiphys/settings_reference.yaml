@@ -151,6 +151,10 @@
     imagePullSecrets: Secret names, which are added to every ServiceAccount.
     s3.existingSecret: Another name for the Secret `tiphys-s3`.
     notifications.existingSecret: Another name for the Secret `tiphys-notify`.
+    backupVolume.size: Size of a new claim for [backups to a volume](backup-volume.md).
+    backupVolume.existingClaim: Your own claim for them.
+    backupVolume.image: Another versitygw image, with its tag.
+    backupVolume.createSecret: Create the S3 Secret with generated keys. Disable this with Argo CD.
     backupKey.existingSecret: >-
       Another name for the Secret `tiphys-backup-key`. **If it does not exist, backups are not encrypted.**
     artifactRepository.bucket: The bucket for [reports](helm.md#reports).
