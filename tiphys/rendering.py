@@ -17,7 +17,7 @@ from sensors.size import check_size
 from tiphys import rights
 from tiphys.chart import files as chart
 from tiphys.documentation import PAGE, SETTINGS_PAGE, runbooks_page, settings_page
-from tiphys.install import kustomize
+from tiphys.install import kustomize, pack, parts
 from tiphys.monitoring import alerts, dashboard, page
 
 PACKAGES = ("workflows", "eventsources", "sensors")
@@ -196,7 +196,8 @@ class Rendering:
 
 def _chart_files(base_objects: list[dict[str, Any]]) -> dict[str, str]:
     files = {}
-    for name, document in chart.documents(base_objects).items():
+    volume = [item for item in kustomize.build(pack.folder() / parts.VOLUME) if item["kind"] != "NetworkPolicy"]
+    for name, document in chart.documents([*base_objects, *volume]).items():
         if name.endswith(".json"):
             text = json.dumps(document, indent=2) + "\n"
         else:

@@ -14,7 +14,7 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.orchestration.notify.settings import NOTIFY_SECRET
 from tiphys.chart import schema
-from tiphys.install import images, kustomize, pack, parts, shared_bus
+from tiphys.install import images, kustomize, parts, shared_bus
 
 FOLDER = "../../charts/tiphys"
 """Location of the chart, relative to manifests/base."""
@@ -36,8 +36,7 @@ def documents(base: Iterable[Object]) -> dict[str, Object]:
     Args:
         base: The objects of manifests/base.
     """
-    volume = [item for item in kustomize.build(pack.folder() / parts.VOLUME) if item["kind"] != "NetworkPolicy"]
-    moved = kustomize.in_namespace([*base, *volume], NAMESPACE)
+    moved = kustomize.in_namespace(list(base), NAMESPACE)
     objects = _with_placeholders(moved)
     files = {"Chart.yaml": _metadata(), "values.schema.json": schema.values_schema(objects)}
     for manifest in objects:

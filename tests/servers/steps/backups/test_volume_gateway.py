@@ -234,7 +234,7 @@ def test_pruning_frees_a_completely_full_volume(tmp_path, prepare, api, monkeypa
             assert advice.parameters == {"cluster": generated.cluster, "dry-run": "true"}
             for dry_run in (True, False):
                 options = PruneBackupsOptions(
-                    namespace="tiphys", cluster=generated.cluster, dry_run=dry_run, adopt="unknown"
+                    namespace="tiphys", cluster=generated.cluster, dry_run=dry_run, keep_last=3
                 )
                 assert prune_backups.function(options).removed > 20
             pod.bucket.put("runs/prune/report.json", b"{}")
