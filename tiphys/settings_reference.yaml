@@ -231,6 +231,8 @@
     tiphys.dev/rollback: A key in a cluster lock's state. The lock must not be released without your runbook's rollback.
     tiphys.dev/topology: An annotation that records multi-primary mode, which can outlast its run.
     tiphys.dev/seen-primary: An annotation with the primary that the last hourly check found.
+    tiphys.dev/account: An annotation on a Secret of `create-database`, with its cluster and user.
+    tiphys.dev/unfinished: An annotation on a Secret of `create-database` until MySQL has its password.
     tiphys.dev/rotated-by: An annotation on a Secret with the run of `rotate-credentials` that last changed its password.
     tiphys.dev/removed-ORDINAL: An annotation for a server that `scale-cluster` has checked and removed.
     tiphys.dev/update-strategy: An annotation with the StatefulSet's original update strategy, during an upgrade.

@@ -34,6 +34,9 @@ subjects:
     name: tiphys-credentials
     namespace: tiphys
   - kind: ServiceAccount
+    name: tiphys-databases
+    namespace: tiphys
+  - kind: ServiceAccount
     name: tiphys-drains
     namespace: tiphys
   - kind: ServiceAccount
