@@ -15,6 +15,7 @@ new password during the change. Rotating `router` restarts the Routers one at a 
 Root's old password works until a second run with `discard-old`. If a Secret and MySQL disagree about a password, the
 run is refused unless `trust` names one side. If another tool manages the root Secret, change the password there first,
 and set `trust` to `secret`. Rotating `operator` needs all members ONLINE. `dry-run` only shows the plan.
+With `secret`, it rotates an account of `create-database` in the same way as root.
 """
 
 
@@ -22,7 +23,7 @@ def build() -> WorkflowTemplate:
     with runbook(
         "rotate-credentials",
         title="Rotate credentials",
-        summary="Changes the passwords of root, the operator and the Routers.",
+        summary="Changes the passwords of root, the operator, the Routers or an application.",
         description=DESCRIPTION,
         parameters=workflow_parameters([rotate_credentials]),
     ) as template:

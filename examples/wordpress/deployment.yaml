@@ -40,16 +40,29 @@ spec:
         - name: wordpress
           image: docker.io/library/wordpress:6.8.3-php8.3-apache
           env:
-            # The Router's read-write port. Port 3306 of the Service is equivalent.
+            # The runbook create-database writes the Secret wordpress-db.
+            - name: DB_HOST
+              valueFrom:
+                secretKeyRef:
+                  name: wordpress-db
+                  key: host
+            - name: DB_PORT
+              valueFrom:
+                secretKeyRef:
+                  name: wordpress-db
+                  key: port
             - name: WORDPRESS_DB_HOST
-              value: demo:6446
+              value: $(DB_HOST):$(DB_PORT)
             - name: WORDPRESS_DB_NAME
-              value: wordpress
+              valueFrom:
+                secretKeyRef:
+                  name: wordpress-db
+                  key: database
             - name: WORDPRESS_DB_USER
               valueFrom:
                 secretKeyRef:
                   name: wordpress-db
-                  key: username
+                  key: user
             - name: WORDPRESS_DB_PASSWORD
               valueFrom:
                 secretKeyRef:

@@ -15,6 +15,7 @@ resources:
   - notify-state.yaml
   - probe.yaml
   - roles-compare-members.yaml
+  - roles-create-database.yaml
   - roles-queue.yaml
   - roles-repair-cluster.yaml
   - roles-resize-storage.yaml
@@ -37,6 +38,7 @@ resources:
   - workflows/check-all-clusters.yaml
   - workflows/check-cluster.yaml
   - workflows/compare-members.yaml
+  - workflows/create-database.yaml
   - workflows/daily-prune-backups.yaml
   - workflows/deploy-cluster.yaml
   - workflows/dispatch-alerts.yaml

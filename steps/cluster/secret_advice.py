@@ -6,27 +6,36 @@ from steps.cluster.operator import names
 from steps.cluster.resource import Cluster
 from steps.core.advice import Advice, Risk, submit
 
+APPLICATION = "secret/"
+"""An account of `create-database` is identified by this prefix and the name of its Secret."""
+
+
+def selection(account: str) -> dict[str, str]:
+    """Return the parameter of rotate-credentials that selects an account."""
+    return {"secret" if account.startswith(APPLICATION) else "accounts": account.removeprefix(APPLICATION)}
+
 
 def secret_name(cluster: Cluster, account: str) -> str:
-    """Return the Secret of the account `root`, `operator` or `router`."""
+    """Return the Secret of the account `root`, `operator` or `router`, or of an application."""
     generated = {"operator": names.admin_secret(cluster.name), "router": names.router_secret(cluster.name)}
-    return generated.get(account, cluster.root_secret)
+    return selection(account).get("secret") or generated.get(account, cluster.root_secret)
 
 
 def rotation_advice(cluster: Cluster, account: str, reason: str, **parameters: object) -> Advice:
     """Return the advice to run rotate-credentials for one account. It allows the restart of a single Router."""
     routers = cluster.router_count if account == "router" else 0
-    parameters = {"cluster": cluster.name, "accounts": account, **parameters, "allow_outage": routers == 1 or None}
+    parameters = {"cluster": cluster.name, **selection(account), **parameters, "allow_outage": routers == 1 or None}
     return submit("rotate-credentials", reason, Risk.DOWNTIME if routers else Risk.NONE, **parameters)
 
 
 def disagreement_advice(namespace: str, cluster: Cluster, account: str = "root") -> list[Advice]:
     """Return both ways. The first never restores a leaked password. Both need a group with a primary."""
     secret = f"Secret {namespace}/{secret_name(cluster, account)}"
-    until = "until you discard it" if account == "root" else "only until the end of the run"
+    until = "only until the end of the run" if account in ("operator", "router") else "until you discard it"
     kept = f"MySQL's present password works {until}."
+    whose = selection(account).get("accounts", "application's")
     server = (
-        f"If the {account} password was changed in MySQL, for example after a leak, set a new one in MySQL and in "
+        f"If the {whose} password was changed in MySQL, for example after a leak, set a new one in MySQL and in "
         f"{secret}. Clients that have the Secret's present password must read it again. {kept}"
     )
     own = f"If it was changed in {secret}, make MySQL accept that password. If it has leaked, it works again. {kept}"

@@ -77,6 +77,11 @@ def back_up(subject):
     subject.platform.succeeds("backup", cluster=subject.name, server="primary")
 
 
+def create_database(subject, _):
+    name = f"app{next(unused_numbers)}"
+    return Situation({"database": name}, all_report(subject, f"SELECT COUNT(*) FROM mysql.db WHERE user = '{name}'", 1))
+
+
 def deploy_cluster(subject, cleanup):
     new = Subject(subject.platform, subject.bucket)
     cleanup.callback(new.delete)
@@ -182,6 +187,7 @@ def upgrade_cluster(subject, _):
 
 
 SITUATIONS = {
+    "create-database": create_database,
     "deploy-cluster": deploy_cluster,
     "failover-drill": lambda *_: Situation({"fault": "partition", "hold-seconds": 15, **QUICK_DRILL}),
     "game-day": lambda *_: Situation({"drills": "switchover:max-write-downtime-seconds=300"}),

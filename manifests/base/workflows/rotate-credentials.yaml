@@ -11,7 +11,8 @@ metadata:
       Root's old password works until a second run with `discard-old`. If a Secret and MySQL disagree about a password, the
       run is refused unless `trust` names one side. If another tool manages the root Secret, change the password there first,
       and set `trust` to `secret`. Rotating `operator` needs all members ONLINE. `dry-run` only shows the plan.
-    workflows.argoproj.io/description: Changes the passwords of root, the operator and the Routers.
+      With `secret`, it rotates an account of `create-database` in the same way as root.
+    workflows.argoproj.io/description: Changes the passwords of root, the operator, the Routers or an application.
     workflows.argoproj.io/title: Rotate credentials
   labels:
     app.kubernetes.io/part-of: tiphys
@@ -22,9 +23,10 @@ spec:
       - name: cluster
         description: Name of the InnoDBCluster.
       - name: accounts
-        description: 'Accounts whose passwords to change, separated by commas: root, operator, router.'
+        description: 'Accounts whose passwords to change, separated by commas: root, operator, router. Or set `secret`.'
+        value: ''
       - name: discard-old
-        description: Discard the old password instead of setting a new one. Use it after all applications have root's new one.
+        description: Discard the old password instead of setting a new one. Use it after all applications have the new one.
         enum:
           - "true"
           - "false"
@@ -51,6 +53,9 @@ spec:
           - secret
           - server
         value: neither
+      - name: secret
+        description: Secret of `create-database` to rotate, instead of `accounts`.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: rotate-credentials-gate
@@ -112,6 +117,7 @@ spec:
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--trust={{inputs.parameters.trust}}"
+          - "--secret={{inputs.parameters.secret}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -167,6 +173,7 @@ spec:
           - name: timeout-seconds
           - name: dry-run
           - name: trust
+          - name: secret
           - name: can-ask
             value: "false"
       outputs:
@@ -178,7 +185,7 @@ spec:
               default: ''
               path: /tmp/outputs/summary
           - name: next-command
-            description: The command that continues root's rotation, if one is needed.
+            description: The command that continues the rotation, if one is needed.
             globalName: next-command
             valueFrom:
               default: ''
@@ -440,6 +447,8 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: trust
                   value: '{{workflow.parameters.trust}}'
+                - name: secret
+                  value: '{{workflow.parameters.secret}}'
                 - name: can-ask
                   value: "true"
             template: rotate-credentials-gate-rotate-credentials-run
@@ -468,6 +477,7 @@ spec:
           - name: timeout-seconds
           - name: dry-run
           - name: trust
+          - name: secret
           - name: can-ask
       outputs:
         parameters:
@@ -498,6 +508,8 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: trust
                   value: '{{inputs.parameters.trust}}'
+                - name: secret
+                  value: '{{inputs.parameters.secret}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: rotate-credentials

@@ -8,10 +8,10 @@ from enum import Enum, auto
 
 from steps.clients.mysql.password_hash import is_supported, matches
 from steps.cluster.resource import Cluster
-from steps.cluster.secret_advice import disagreement_advice, rotation_advice
+from steps.cluster.secret_advice import disagreement_advice, rotation_advice, selection
 from steps.core.advice import Advice, Risk, manual, submit
 from steps.core.errors import BadParameters
-from steps.runbooks.rotate_credentials.secret import ACCOUNTS, ROOT, ROUTER, AccountSecret
+from steps.runbooks.rotate_credentials.secret import ACCOUNTS, ROUTER, AccountSecret
 
 NAME = "rotate-credentials"
 NEITHER, SECRET, SERVER = "neither", "secret", "server"
@@ -77,7 +77,7 @@ class Rotation:
     @property
     def may_discard(self) -> bool:
         """Whether the cluster's own clients can do without the secondary password."""
-        return not self.is_secret_old and (self.secret.account == ROOT or self.is_in_sync)
+        return not self.is_secret_old and (self.secret.keeps_old or self.is_in_sync)
 
     def has_everywhere(self, password: str) -> bool:
         """Return whether `password` is the primary password of all hosts."""
@@ -104,7 +104,7 @@ def command(cluster: str, namespace: str, account: str, *, discard: bool = False
     """Return the command that rotates an account's password, or that discards the old one."""
     values = {"trust": None if trust == NEITHER else trust, "discard_old": discard or None}
     return (
-        submit(NAME, "", Risk.NONE, cluster=cluster, accounts=account, **values)
+        submit(NAME, "", Risk.NONE, cluster=cluster, **selection(account), **values)
         .command(namespace)
         .removesuffix(" --wait")
     )
@@ -132,8 +132,8 @@ def _action_without_trust(rotation: Rotation, workflow: str) -> Action:
     if secret.pending:
         # MySQL does not have this password, so a new one can replace it unless another cluster may have it.
         return Action.RESUME if rotation.sharing else Action.GENERATE
-    # Root's old password stays until it is discarded. Any other account has one only after an interrupted run.
-    if secret.rotated_by == workflow or (rotation.has_old and (secret.account != ROOT or not secret.is_writable)):
+    # The operator and the Routers have an old password only after an interrupted run.
+    if secret.rotated_by == workflow or (rotation.has_old and (not secret.keeps_old or not secret.is_writable)):
         return Action.FINISH if rotation.has_everywhere(secret.password) else Action.UNDECIDED
     return Action.GENERATE
 
@@ -184,8 +184,9 @@ def remedies(rotation: Rotation, action: Action, cluster: Cluster) -> list[Advic
 
 
 def discard_advice(cluster: Cluster, account: str) -> Advice:
+    whose = selection(account).get("accounts", "application")
     reason = (
-        f"The previous {account} password still works on {cluster.name}. Discard it after all applications have the "
+        f"The previous {whose} password still works on {cluster.name}. Discard it after all applications have the "
         "new one. Any client that still uses it can then no longer log in."
     )
     return replace(rotation_advice(cluster, account, reason, discard_old=True), risk=Risk.DOWNTIME)
@@ -216,7 +217,7 @@ def describe(rotation: Rotation, action: Action, routers: int) -> str:
     if secret.account == ROUTER and routers:
         how = "the only Router" if routers == 1 else f"{routers} Routers one at a time"
         steps.append(f"restart {how} (open connections are closed)")
-    keeps_old = secret.account == ROOT and action is not Action.DISCARD
+    keeps_old = secret.keeps_old and action is not Action.DISCARD
     previous = "MySQL's present password" if action is Action.APPLY else "the old password"
     steps.append(f"{'keep' if keeps_old else 'discard'} {previous}")
     return f"{rotation.names}: {', '.join(steps)}."
@@ -232,7 +233,7 @@ def scope(rotation: Rotation, action: Action, routers: int) -> list[str]:
         changes.append("a new password")
     elif action is Action.APPLY:
         changes.append(f"the password in Secret {secret.name}")
-    if action is Action.DISCARD or secret.account != ROOT:
+    if action is Action.DISCARD or not secret.keeps_old:
         changes.append("discarding the old password")
     phrases = [f"{change} for {account}" for change in changes for account in rotation.stored]
     if secret.account == ROUTER and routers:

@@ -7,10 +7,13 @@ account's key, so the Secret always contains every password that an interrupted 
 from __future__ import annotations
 
 import base64
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from urllib.parse import quote
 
 from steps.clients.kube.api import Object
+from steps.cluster.application_account import is_secret_of
 from steps.cluster.client import Kube
 from steps.cluster.operator.accounts import ADMIN_KEYS, ROUTER_KEYS
 from steps.cluster.resource import KIND, Cluster
@@ -26,6 +29,7 @@ PENDING_KEY = "pendingPassword"
 ROTATED_BY = "tiphys.dev/rotated-by"
 
 _KEYS = {ROOT: ("rootUser", "rootPassword"), OPERATOR: ADMIN_KEYS, ROUTER: ROUTER_KEYS}
+_APPLICATION_KEYS = ("user", "password")
 _OWNER_ANNOTATIONS = {
     "reconcile.external-secrets.io/data-hash": "External Secrets",
     "sealedsecrets.bitnami.com/managed": "Sealed Secrets",
@@ -38,7 +42,7 @@ class AccountSecret:
     """The Secret of one account, at the time when it was read.
 
     Attributes:
-        account: One of `ACCOUNTS`.
+        account: One of `ACCOUNTS`, or `secret/NAME` for an application's account.
         pending: The new password of an unfinished rotation, or an empty string.
         rotated_by: The workflow that last rotated the account.
         owner: The tool that writes the Secret and would revert a change, or an empty string.
@@ -54,6 +58,12 @@ class AccountSecret:
     owner: str = ""
     immutable: bool = False
     resource_version: str = ""
+    uri: str = field(default="", repr=False)
+
+    @property
+    def keeps_old(self) -> bool:
+        """Whether applications use the account, so that its old password stays until `discard-old`."""
+        return self.account not in (OPERATOR, ROUTER)
 
     @property
     def is_writable(self) -> bool:
@@ -69,12 +79,14 @@ def read_secret(kube: Kube, cluster: Cluster, account: str) -> AccountSecret:
     def value(key: str) -> str:
         return base64.b64decode(data.get(key) or "").decode()
 
-    user_key, password_key = _KEYS[account]
+    user_key, password_key = _KEYS.get(account, _APPLICATION_KEYS)
     user = value(user_key) or (ROOT if account == ROOT else "")
+    if account not in ACCOUNTS and not is_secret_of(secret, cluster.name, user):
+        raise Refused(f"create-database did not create Secret {name} for {cluster.name}. Check both names.")
     if not user or not value(password_key):
         raise Refused(f"Secret {name} must contain {user_key} and {password_key}. Add the missing value.")
     # The operator's own Secrets inherit the labels of the InnoDBCluster, but no other tool writes them.
-    owner = owner_of(secret) if account == ROOT else ""
+    owner = "" if account in (OPERATOR, ROUTER) else owner_of(secret)
     return AccountSecret(
         account=account,
         name=name,
@@ -86,6 +98,7 @@ def read_secret(kube: Kube, cluster: Cluster, account: str) -> AccountSecret:
         owner=owner,
         immutable=bool(secret.get("immutable")),
         resource_version=secret["metadata"]["resourceVersion"],
+        uri="" if account in ACCOUNTS else value("uri"),
     )
 
 
@@ -112,7 +125,10 @@ def store_pending(kube: Kube, secret: AccountSecret, password: str) -> None:
 
 def publish(kube: Kube, secret: AccountSecret, password: str, workflow: str) -> None:
     """Replace the current password, remove the pending one, and record the workflow, all in one patch."""
-    data = {**_encoded({_KEYS[secret.account][1]: password}), PENDING_KEY: None}
+    values = {_KEYS.get(secret.account, _APPLICATION_KEYS)[1]: password}
+    if secret.uri:
+        values["uri"] = re.sub(r"(://[^:]*:)[^@]*@", rf"\g<1>{quote(password, safe='')}@", secret.uri, count=1)
+    data = {**_encoded(values), PENDING_KEY: None}
     patch = {"metadata": {"annotations": {ROTATED_BY: workflow}}, "data": data}
     kube.patch("secrets", secret.name, patch, resource_version=secret.resource_version)
 

@@ -10,18 +10,20 @@ import click
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.password_hash import matches
 from steps.cluster import options as shared
+from steps.cluster.application_account import read_accounts
 from steps.cluster.client import Kube
 from steps.cluster.operator.accounts import ARCHIVER, account_for
+from steps.cluster.primary import primary_session
 from steps.cluster.resource import Cluster
-from steps.cluster.secret_advice import rotation_advice
+from steps.cluster.secret_advice import APPLICATION, rotation_advice
 from steps.cluster.spec.innodbcluster import new_password
 from steps.cluster.topology import read_topology
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster, wait_until
 from steps.core.advice import Advice, Risk, offer, submit, take_offered
 from steps.core.declare import option_field, parameter, step
-from steps.core.errors import Refused, StepError
+from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
-from steps.core.parameters import Text
+from steps.core.parameters import OBJECT_NAME, Text
 from steps.core.polling import now, poll
 from steps.core.report.text import numbered, wrapped
 from steps.orchestration.diagnosis.follow_up import remaining_advice
@@ -46,16 +48,15 @@ to the primary. If that fails, it tries each pod with the password from the Secr
 
 @dataclass(frozen=True, kw_only=True)
 class RotateCredentialsOptions(shared.RunOptions):
-    accounts: str = option_field(
-        required=True,
+    accounts: str | None = option_field(
+        default=None,
         type=ACCOUNT_LIST,
-        help="Accounts whose passwords to change, separated by commas: root, operator, router.",
+        help="Accounts whose passwords to change, separated by commas: root, operator, router. Or set `secret`.",
     )
     discard_old: bool = option_field(
         type=click.BOOL,
         default=False,
-        help="Discard the old password instead of setting a new one. Use it after all applications have root's new "
-        "one.",
+        help="Discard the old password instead of setting a new one. Use it after all applications have the new one.",
     )
     allow_outage: bool = option_field(
         type=click.BOOL,
@@ -74,12 +75,15 @@ class RotateCredentialsOptions(shared.RunOptions):
         help="Side to trust if a Secret and MySQL disagree about a password. With `neither`, the run is refused. With "
         "`server`, both get a new password. With `secret`, MySQL gets the Secret's password, even if it has leaked.",
     )
+    secret: str | None = option_field(
+        type=OBJECT_NAME, default=None, help="Secret of `create-database` to rotate, instead of `accounts`."
+    )
 
 
 @dataclass(frozen=True)
 class RotateCredentialsOutputs:
     summary: str = parameter("The result, the plan of a dry run, or the reasons for a refusal.", is_global=True)
-    next_command: str = parameter("The command that continues root's rotation, if one is needed.", is_global=True)
+    next_command: str = parameter("The command that continues the rotation, if one is needed.", is_global=True)
 
 
 class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutputs]):
@@ -96,7 +100,9 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
 
     def plan(self) -> Plan:
         options = self.options
-        accounts = rules.parse_accounts(options.accounts)
+        if bool(options.accounts) == bool(options.secret):
+            raise BadParameters("Set either accounts (root, operator, router) or secret (from create-database).")
+        accounts = rules.parse_accounts(options.accounts) if options.accounts else [f"{APPLICATION}{options.secret}"]
         servers = self.servers = Servers(self.kube, self.resource, options.timeout_seconds)
         if self.interrupted and OPERATOR in accounts and options.trust != SECRET:
             goal, deadline = "all members are ONLINE", now() + options.timeout_seconds
@@ -188,19 +194,20 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
             result = f"{rotation.names}: the new password is in Secret {secret.name}."
         else:
             result = f"{rotation.names}: MySQL accepts the password that Secret {secret.name} already had."
-        if secret.account == ROOT:
-            return f"{result} {self._advice(waiting)}"
+        if secret.keeps_old:
+            return f"{result} {self._advice(secret.account, waiting)}"
         if action is not Action.FINISH or rotation.has_old:
             self._discard(rotation, password)
         if action is Action.FINISH and secret.rotated_by != self.workflow:
             result += " This run only finished an earlier rotation."
         return f"{result} MySQL's previous one is discarded."
 
-    def _advice(self, waiting: Sequence[str]) -> str:
+    def _advice(self, account: str, waiting: Sequence[str]) -> str:
         if waiting:
             return f"It does not work on {', '.join(waiting)} yet."
-        self.next_command = rules.command(self.cluster, self.kube.namespace, ROOT, discard=True)
-        offer(*(rules.discard_advice(each, ROOT) for each in [self.resource, *_sharing(self.kube, self.resource)]))
+        self.next_command = rules.command(self.cluster, self.kube.namespace, account, discard=True)
+        sharing = _sharing(self.kube, self.resource) if account == ROOT else []
+        offer(*(rules.discard_advice(each, account) for each in [self.resource, *sharing]))
         return "MySQL's previous one still works."
 
     def _discard(self, rotation: Rotation, password: str) -> None:
@@ -214,7 +221,7 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
         elif secret.account == OPERATOR:
             for _ in poll(OPERATOR_GRACE_SECONDS, interval=1):
                 pass
-        elif rotation.is_in_sync:
+        elif secret.account == ROOT and rotation.is_in_sync:
             # The old password would still give access to the binary log, through the password derived from it.
             archiver = account_for(replace(self.servers.login, password=password), self.resource.uid)
             self.servers.replace_password(ARCHIVER, archiver.password)
@@ -224,7 +231,7 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
                 "runbook again."
             )
         self.servers.discard_old(secret.user)
-        if secret.account != ROOT or rotation.is_in_sync:
+        if not secret.keeps_old or rotation.is_in_sync:
             self.logins[secret.user] = password
 
 
@@ -267,7 +274,7 @@ def _router_refusals(snapshot: ClusterSnapshot, servers: Servers, must_work: boo
 
 
 def _survey(kube: Kube, snapshot: ClusterSnapshot, servers: Servers, account: str) -> tuple[Rotation, list[str]]:
-    """Return the facts about an account, and a refusal for each server whose hosts differ from the primary's."""
+    """Return the facts about an account, and refusals for hosts that differ between servers or are not its own."""
     cluster = snapshot.cluster
     secret = read_secret(kube, cluster, account)
     stored = servers.read(secret.user)
@@ -280,6 +287,15 @@ def _survey(kube: Kube, snapshot: ClusterSnapshot, servers: Servers, account: st
         for pod, own in hosts.items()
         if own != hosts[primary]
     ]
+    if account.startswith(APPLICATION):
+        with primary_session(kube, cluster.name, servers.login) as connection:
+            differences += [
+                f"the Secret of {secret.user} is {each.secret}; rotate that one"
+                if each.secret
+                else f"{secret.user}@{each.host}, which create-database did not create, would change too; rename it"
+                for each in read_accounts(connection, secret.user)
+                if each.secret != secret.name
+            ]
     sharing = [other.name for other in _sharing(kube, cluster)] if account == ROOT else []
     is_pending_elsewhere = False
     if sharing and secret.pending:

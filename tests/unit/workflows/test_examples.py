@@ -81,7 +81,7 @@ def test_example_manifests_match_the_kubernetes_schema(folder: str) -> None:
 
 @pytest.mark.parametrize("folder", FOLDERS)
 def test_example_pods_meet_the_restricted_pod_security_level(folder: str) -> None:
-    assert len(pods(folder)) == 2
+    assert len(pods(folder)) == {"webapp": 2, "wordpress": 1}[folder]
     for name, spec in pods(folder):
         context = spec["securityContext"]
         assert context["runAsNonRoot"] is True and context["runAsUser"] > 0, name

@@ -24,6 +24,9 @@ subjects:
     name: tiphys-credentials
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount
+    name: tiphys-databases
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
     name: tiphys-drains
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount

@@ -1,0 +1,269 @@
+"""Tests of create-database, and of the rotation of its Secrets, on a real group."""
+
+import itertools
+import shlex
+from urllib.parse import unquote, urlsplit
+
+import pytest
+
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, quoted, session
+from steps.cluster.client import Kube
+from steps.cluster.operator.accounts import ARCHIVER
+from steps.core import advice
+from steps.core.errors import BadParameters, Refused, StepError
+from steps.runbooks.create_database import step
+from steps.runbooks.rotate_credentials import servers
+from steps.runbooks.rotate_credentials import step as rotation
+from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
+from tests.help.killing import Killed
+from tests.help.local.apiserver import object_of
+from tests.help.mysql.group import ROOT, THREE
+from tests.help.mysql.login_loop import accepts, login_loop
+
+pytestmark = pytest.mark.both_versions
+SECRET = "demo-my-app-db"
+RUNS = (f"run-{number}" for number in itertools.count())
+
+
+def sql(*statements, login=ROOT, address=THREE[0]):
+    with session(address, SERVER_PORT, login) as connection:
+        return [query(connection, statement) for statement in statements][-1]
+
+
+def everywhere(statement):
+    wait = f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{sql('SELECT @@gtid_executed')[0][0]}')"
+    return [sql(wait, statement, address=address) for address in THREE]
+
+
+@pytest.fixture(autouse=True)
+def kube(place):
+    users = "SELECT CAST(user AS CHAR), CAST(host AS CHAR) FROM mysql.user"
+    accounts, schemas = set(sql(users)), set(sql("SHOW DATABASES"))
+    operator = {"clusterAdminUsername": ROOT.user, "clusterAdminPassword": ROOT.password}
+    place.create("secrets", object_of("Secret", "demo-privsecrets", stringData=operator))
+    yield place
+    for user, host in set(sql(users)) - accounts:
+        sql(f"DROP USER {quoted(user)}@{quoted(host)}")
+    for (schema,) in set(sql("SHOW DATABASES")) - schemas:
+        sql(f"DROP DATABASE {quoted(schema)}")
+    everywhere("SET GLOBAL partial_revokes = OFF, GLOBAL log_bin_trust_function_creators = OFF")
+    for secret in place.all("secrets"):
+        if secret["metadata"]["name"] != "demo-secret":
+            place.delete("secrets", secret["metadata"]["name"])
+
+
+def call(command, parameters):
+    advice.take_offered()
+    values = {"namespace": "tiphys", "cluster": "demo", "workflow": next(RUNS)} | parameters
+    arguments = [f"--{name.replace('_', '-')}={value}" for name, value in values.items()]
+    return command.call(**command.make_context("step", arguments).params)
+
+
+def create(**parameters):
+    return call(step.create_database, {"database": "my_app"} | parameters)
+
+
+def rotate(**parameters):
+    return call(rotation.rotate_credentials, {"secret": SECRET} | parameters)
+
+
+def follow(entry):
+    assert entry.runbook == "rotate-credentials"
+    return call(rotation.rotate_credentials, entry.parameters)
+
+
+def login(kube, name=SECRET):
+    """Return a Secret's credentials, after checking that its URI agrees with the other keys."""
+    values = kube.secret(name)
+    uri = urlsplit(values["uri"])
+    parts = [uri.hostname, str(uri.port), uri.path[1:], uri.username, uri.password]
+    assert list(map(unquote, parts)) == [values[key] for key in ("host", "port", "database", "user", "password")]
+    return Credentials(values["user"], values["password"])
+
+
+def works(credentials):
+    return accepts(THREE[0], credentials)
+
+
+def state(kube):
+    return kube.all("secrets"), sql("SELECT @@gtid_executed")
+
+
+def refused(kube, message, run=create, **parameters):
+    before = state(kube)
+    with pytest.raises((Refused, BadParameters), match=message) as caught:
+        run(**parameters)
+    assert state(kube) == before
+    return caught.value.advice
+
+
+def interrupt(monkeypatch, owner, name, word, run):
+    """Kill a run after the first call of a function with `word` in its arguments."""
+    real = getattr(owner, name)
+
+    def call_and_die(*arguments, **keywords):
+        result = real(*arguments, **keywords)
+        if word in str(arguments):
+            raise Killed
+        return result
+
+    with monkeypatch.context() as patch, pytest.raises(Killed):
+        patch.setattr(owner, name, call_and_die)
+        run(workflow="killed")
+
+
+def test_dry_run_changes_nothing(kube):
+    sql("CREATE DATABASE My_App")
+    before = state(kube)
+    plan = create(dry_run=True).summary
+    assert "create the account my_app@%" in plan and "My_App differs only in case" in plan
+    assert state(kube) == before
+
+
+@pytest.mark.parametrize("partial_revokes", ["OFF", "ON"])
+@pytest.mark.parametrize("name", ["my_app", "Bü-价_x", "a%s`'\"@:/#_", "a\\b_", "x" * 62 + "_"])
+def test_owner_has_only_its_schema_and_a_repetition_changes_nothing(kube, name, partial_revokes):
+    everywhere(f"SET GLOBAL partial_revokes = {partial_revokes}")
+    sql(f"CREATE DATABASE {quoted(name.replace('_', 'x'))}")
+    owner = login(kube, secret := create(database=quoted(name)).secret)
+    before = state(kube)
+    assert "Nothing was changed" in create(database=quoted(name)).summary and state(kube) == before
+    everywhere("DO 0")
+    for address in THREE:
+        visible = {each for (each,) in sql("SHOW DATABASES", login=owner, address=address)}
+        assert visible - {"information_schema", "performance_schema"} == {name}
+    rotate(secret=secret)
+    assert works(owner) and works(login(kube, secret))
+
+
+def test_repetition_follows_partial_revokes(kube):
+    create()
+    everywhere("SET GLOBAL partial_revokes = ON")
+    create()
+    sql("USE my_app", login=login(kube))
+
+
+def test_owner_can_create_every_kind_of_object(kube):
+    create()
+    owner = login(kube)
+    plain = ["TABLE t (id INT PRIMARY KEY)", "VIEW v AS TABLE t", "PROCEDURE p() DELETE FROM v"]
+    for definition in [*plain, "EVENT e ON SCHEDULE EVERY 1 DAY DISABLE DO CALL p()"]:
+        sql("USE my_app", f"CREATE {definition}", login=owner)
+    for definition in ["FUNCTION f() RETURNS INT NO SQL RETURN 7", "TRIGGER g BEFORE INSERT ON t FOR EACH ROW DO f()"]:
+        everywhere("SET GLOBAL log_bin_trust_function_creators = OFF")
+        with pytest.raises(StepError, match="1419"):
+            sql("USE my_app", f"CREATE {definition}", login=owner)
+        everywhere("SET GLOBAL log_bin_trust_function_creators = ON")
+        sql("USE my_app", f"CREATE {definition}", login=owner)
+    assert sql("USE my_app", "CALL p()", "INSERT INTO t VALUES (f())", "TABLE v", login=owner) == [(7,)]
+
+
+def test_accounts_for_an_existing_schema_have_only_their_access(kube):
+    sql("CREATE DATABASE my_app", "CREATE TABLE my_app.t (id INT PRIMARY KEY)", "INSERT INTO my_app.t VALUES (1)")
+    reader, writer = (login(kube, create(access=access).secret) for access in ("read", "write"))
+    sql("INSERT INTO my_app.t VALUES (2)", login=writer)
+    assert sql("TABLE my_app.t", login=reader) == [(1,), (2,)]
+    for account, statement in [(reader, "DELETE FROM my_app.t"), (writer, "DROP TABLE my_app.t")]:
+        with pytest.raises(StepError, match="denied"):
+            sql(statement, login=account)
+    create(user=reader.user, access="write")
+    sql("DELETE FROM my_app.t", login=reader)
+
+
+def test_refusals_change_nothing(kube):
+    create()
+    for name in ("MySQL", "`sys`", "tiphys", "mysql_innodb_cluster_metadata"):
+        refused(kube, "system schema", database=name)
+    for name in ("root", "mysql.sys", "mysqlrouter-a1b2c3d4e5", ARCHIVER):
+        refused(kube, "system account", user=quoted(name))
+    for name in ("``", "`a `", "a`b#`", "x" * 65):
+        refused(kube, "one name", database=name)
+    refused(kube, "counted twice", database="x" * 63 + "_")
+    refused(kube, "never revokes", user="my_app", access="read")
+    refused(kube, "belongs to the database my_app", user="my_app", database="other")
+    refused(kube, "already has the Secret", secret="second")
+    refused(kube, "was not created for", user="other", secret=SECRET)
+    refused(kube, "was not created for", user="other", secret="demo-secret")
+    refused(kube, "did not create Secret", rotate, secret="demo-secret")
+    refused(kube, "either", rotate, accounts="root")
+    refused(kube, "either", rotate, secret="")
+    sql("CREATE USER my_app@'10.0.0.1' IDENTIFIED BY 'x', theirs")
+    refused(kube, "did not create the account theirs@%", user="theirs")
+    refused(kube, "my_app@10.0.0.1")
+    refused(kube, "my_app@10.0.0.1", rotate)
+
+
+@pytest.mark.parametrize(
+    "point",
+    [(Kube, "create", "secrets"), (step, "query", " USER "), (Kube, "annotate", "secrets")],
+    ids=lambda point: point[1],
+)
+def test_interrupted_creation_and_replacement_of_a_secret_resume(kube, monkeypatch, point):
+    logins = []
+    for _ in range(2):
+        interrupt(monkeypatch, *point, create)
+        logins.append(login(kube))
+        create(workflow="killed")
+        assert login(kube) == logins[-1] and all(map(works, logins))
+        kube.delete("secrets", SECRET)
+    [discard] = refused(kube, "already has two")
+    sql(shlex.split(discard.manual.splitlines()[1])[-1])
+    create()
+    follow(advice.take_offered()[-1])
+    assert works(login(kube)) and not any(map(works, logins))
+
+
+@pytest.mark.parametrize("way", [0, 1])
+def test_replaced_password_is_restored_only_on_request(kube, way):
+    create()
+    leaked = login(kube)
+    sql("ALTER USER my_app IDENTIFIED BY 'Emergency-1'")
+    refused(kube, "disagree", rotate)
+    follow(refused(kube, "disagree")[way])
+    assert works(leaked) == bool(way) and "Nothing was changed" in create().summary
+
+
+def test_dropped_account_does_not_get_its_password_back(kube):
+    create()
+    leaked = login(kube)
+    sql("DROP USER my_app")
+    assert f"kubectl delete secret {SECRET}" in refused(kube, "no longer exists")[0].manual
+    kube.delete("secrets", SECRET)
+    create()
+    assert not works(leaked)
+
+
+def test_locked_account_fails_the_proof():
+    create()
+    sql("ALTER USER my_app ACCOUNT LOCK")
+    with pytest.raises(StepError, match=r"my_app cannot log in.*locked"):
+        create()
+
+
+def test_rotation_keeps_the_application_logged_in_and_hides_passwords(kube, capfd):
+    sql("SET GLOBAL log_output = 'TABLE', GLOBAL log_raw = ON, GLOBAL general_log = ON")
+    sql(f"CREATE USER {ARCHIVER} IDENTIFIED BY 'kept'")
+    try:
+        shown = [create()]
+        old = login(kube)
+        everywhere("DO 0")
+        with login_loop(THREE, [lambda: old, lambda: login(kube)]) as logins:
+            shown.append(rotate())
+    finally:
+        sql("SET GLOBAL general_log = OFF, GLOBAL log_raw = OFF, GLOBAL log_output = DEFAULT")
+    assert logins.succeeded and not logins.errors
+    follow(refused(kube, "still has an old password", rotate)[0])
+    assert works(login(kube)) and not works(old) and works(Credentials(ARCHIVER, "kept"))
+    text = f"{shown} {capfd.readouterr()} {sql('TABLE mysql.general_log')}"
+    sql("SET sql_log_bin = 0", "TRUNCATE mysql.general_log")
+    assert "RETAIN" in text and old.password not in text and login(kube).password not in text
+
+
+@pytest.mark.parametrize("point", [(rotation, "store_pending"), (servers, "_alter"), (rotation, "publish")])
+def test_interrupted_rotation_resumes(kube, monkeypatch, point):
+    create()
+    old = login(kube)
+    interrupt(monkeypatch, *point, "", rotate)
+    assert works(login(kube))
+    rotate(workflow="killed")
+    assert login(kube) != old and works(old) and works(login(kube))
