@@ -17,7 +17,7 @@ def build() -> WorkflowTemplate:
     with runbook(
         "create-database",
         title="Create a database",
-        summary="Creates a database, an account and a Secret for an application.",
+        summary="Creates a database, an account and a Secret.",
         description=DESCRIPTION,
         parameters=workflow_parameters([create_database]),
     ) as template:

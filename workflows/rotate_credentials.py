@@ -23,7 +23,7 @@ def build() -> WorkflowTemplate:
     with runbook(
         "rotate-credentials",
         title="Rotate credentials",
-        summary="Changes the passwords of root, the operator, the Routers or an application.",
+        summary="Changes the passwords of a cluster or an application.",
         description=DESCRIPTION,
         parameters=workflow_parameters([rotate_credentials]),
     ) as template:

@@ -8,7 +8,7 @@ metadata:
       Creates a schema if needed, an account with rights on only that schema, and a Secret with `host`, `port`, `database`,
       `user`, `password` and `uri`. It then logs in through the Router. It never drops or revokes anything, and refuses
       accounts and Secrets that it did not create. A repetition changes nothing. `dry-run` only shows the plan.
-    workflows.argoproj.io/description: Creates a database, an account and a Secret for an application.
+    workflows.argoproj.io/description: Creates a database, an account and a Secret.
     workflows.argoproj.io/title: Create a database
   labels:
     app.kubernetes.io/part-of: tiphys

@@ -12,7 +12,7 @@ metadata:
       run is refused unless `trust` names one side. If another tool manages the root Secret, change the password there first,
       and set `trust` to `secret`. Rotating `operator` needs all members ONLINE. `dry-run` only shows the plan.
       With `secret`, it rotates an account of `create-database` in the same way as root.
-    workflows.argoproj.io/description: Changes the passwords of root, the operator, the Routers or an application.
+    workflows.argoproj.io/description: Changes the passwords of a cluster or an application.
     workflows.argoproj.io/title: Rotate credentials
   labels:
     app.kubernetes.io/part-of: tiphys
