@@ -83,6 +83,8 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs]):
             f"give {user}@% {self.options.access} access to {self.database}": self.wanted - self.granted,
         }
         if actions := [action for action, is_needed in needed.items() if is_needed]:
+            if self.dry_run and not self.lock_refusals():  # The default advice would warn of a loss of data.
+                offer(shared.resubmit(RUNBOOK.name, self.options, "The dry run found no obstacle."))
             others = [] if self.has_schema else self.similar
             return Plan(actions=actions, warnings=[f"The database {each} differs only in case." for each in others])
         self.verify()

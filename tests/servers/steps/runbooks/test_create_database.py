@@ -118,6 +118,9 @@ def test_dry_run_changes_nothing(kube):
     plan = create(dry_run=True).summary
     assert "create the account my_app@%" in plan and "My_App differs only in case" in plan
     assert state(kube) == before
+    [real] = advice.take_offered()
+    call(step.create_database, real.parameters)
+    assert real.risk is advice.Risk.NONE and works(login(kube))
 
 
 @pytest.mark.parametrize("partial_revokes", ["OFF", "ON"])
