@@ -48,6 +48,7 @@ nav:
   - Start:
       - Overview: README.md
       - quickstart.md
+      - local-platform.md
       - concepts.md
       - production-checklist.md
   - Install:
@@ -56,6 +57,7 @@ nav:
       - kustomize.md
       - teams.md
       - s3.md
+      - backup-volume.md
       - shared-bucket.md
       - tls.md
       - upgrade.md
@@ -86,6 +88,7 @@ nav:
       - resources.md
       - storage.md
       - purge-binlogs.md
+      - create-database.md
       - credentials.md
       - check-cluster.md
       - compare-members.md

@@ -112,7 +112,7 @@ spec:
         - name: data
           persistentVolumeClaim: {claimName: tiphys-backup-volume}
 ---
-# Installed only with the overlay network-policies. The clients are steps, MySQL Shell in the operator's pods, and the
+# Installed only with the other network policies. The clients are steps, MySQL Shell in the operator's pods, and the
 # Argo server, which shows reports. The gateway opens no connections.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -31,6 +31,7 @@ class Situation:
         reverts: Whether the declared rollback restores the earlier state. If not, another run must finish the change.
         heal: Ends the part of a prepared failure that the runbook is not meant to repair.
         subject: The cluster, if it is not the shared one.
+        creates: The resource and name of each Kubernetes object that is a result of the run.
     """
 
     parameters: dict = field(default_factory=dict)
@@ -38,6 +39,7 @@ class Situation:
     reverts: bool = True
     heal: Callable[[], None] = lambda: None
     subject: Subject | None = None
+    creates: set = field(default_factory=set)
 
 
 def all_report(subject, statement, value):
@@ -79,7 +81,11 @@ def back_up(subject):
 
 def create_database(subject, _):
     name = f"app{next(unused_numbers)}"
-    return Situation({"database": name}, all_report(subject, f"SELECT COUNT(*) FROM mysql.db WHERE user = '{name}'", 1))
+    return Situation(
+        {"database": name},
+        all_report(subject, f"SELECT COUNT(*) FROM mysql.db WHERE user = '{name}'", 1),
+        creates={("secrets", f"{subject.name}-{name}-db")},
+    )
 
 
 def deploy_cluster(subject, cleanup):

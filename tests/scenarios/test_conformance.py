@@ -159,6 +159,7 @@ class Case:
 
     def added_objects(self):
         old, new = ({item[:2] for item in state["objects"]} for state in (self.before, self.subject.state()))
+        new -= self.situation.creates
         return {(resource, name) for resource, name in new - old if f"{self.subject.name}-router-" not in name}
 
     def assert_done(self, done):

@@ -204,7 +204,7 @@ def _gateway(options: InstallOptions, namespace: str) -> list[Object]:
     pod["containers"][0]["image"] = volume.get("image", pod["containers"][0]["image"])
     pod["volumes"][0]["persistentVolumeClaim"]["claimName"] = volume.get("existingClaim", claim["metadata"]["name"])
     claim["spec"]["resources"]["requests"]["storage"] = volume.get("size")
-    policies = [policy] if "network-policies" in options.overlays else []
+    policies = [policy] if {"network-policies", "production"} & set(options.overlays) else []
     return [*([claim] if "size" in volume else []), account, service, deployment, *policies]
 
 
