@@ -15,8 +15,7 @@ spec:
     replicas: 1
     # The default of 1MB is too small for a request with 500 alerts from Grafana.
     maxPayload: 4MB
-    # Above 128 MiB, the stream discards its oldest events. With 512 MiB, a burst of large alerts exceeded the memory
-    # limit below. Argo Events reads maxBytes only as a plain number.
+    # Above 128 MiB, the stream discards its oldest events. Argo Events reads maxBytes only as a plain number.
     streamConfig: |
       replicas: 1
       maxBytes: 134217728
