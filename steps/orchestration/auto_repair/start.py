@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.cluster.client import Kube
+from steps.cluster.health.finding import CRITICAL
 from steps.cluster.policy.auto_repair import AUTO_REPAIR, CURES, RepairPolicy
 from steps.cluster.resource import Cluster
 from steps.core.errors import StepError
@@ -20,7 +21,10 @@ from steps.orchestration.schedules.start import create_run
 
 def has_incident(checked: CheckedCluster) -> bool:
     """Return whether a check has found more than routine work, such as a late backup."""
-    return bool(checked.inspection.diagnosis.advice) or any(each.runbook in CURES for each in checked.next)
+    cannot_write = any(each.check == "writes" for each in checked.of(CRITICAL))
+    return (
+        cannot_write or bool(checked.inspection.diagnosis.advice) or any(each.runbook in CURES for each in checked.next)
+    )
 
 
 def start_after_check(kube: Kube, cluster: Cluster, checked: CheckedCluster) -> None:

@@ -34,6 +34,8 @@ from steps.orchestration.schedules.start import create_run
 from steps.runbooks.auto_repair.history import History
 
 CHECK_SECONDS = 10
+SETTLE_SECONDS = 60
+"""Time after a cure before a person is asked to act. The Routers need a moment to follow."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -83,13 +85,15 @@ class AutoRepair:
     def _lasting_advice(self) -> list[Advice]:
         """Check the cluster until it has had time to recover by itself. Return nothing if it has no incident."""
         options, backups, since = self.options, read_backups([self.cluster]), math.inf
-        for elapsed in poll(options.wait_seconds + options.operator_seconds, interval=CHECK_SECONDS):
+        settling = SETTLE_SECONDS if self.results else 0
+        for elapsed in poll(options.wait_seconds + options.operator_seconds + settling, interval=CHECK_SECONDS):
             checked = examine(self.kube, self.cluster.name, backups)
             if not has_incident(checked):
                 return []
             first = checked.next[0]
             since = min(since, elapsed) if first.runbook == REPAIR else math.inf
-            if not (first.is_wait or 0 <= elapsed - since < options.operator_seconds):
+            may_clear = first.is_wait or (first.manual and elapsed < settling)
+            if not (may_clear or 0 <= elapsed - since < options.operator_seconds):
                 break
             log("condition-unmet", goal="the cluster recovers by itself", missing=first.reason)
         return checked.next

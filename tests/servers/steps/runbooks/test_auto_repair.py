@@ -18,11 +18,14 @@ from tests.help.orchestration.notify import workflow
 REPAIR = submit("repair-cluster", "The group is down.", cluster="demo", dry_run=False)
 PURGE = submit("purge-binlogs", "The volume is full.", cluster="demo", keep=0)
 RESIZE = submit("resize-storage", "The volume is full.", cluster="demo", storage="30Gi")
+ROUTER = manual("Check the logs of the Routers.", "Writes do not reach the primary.")
 NUMBERS = itertools.count()
 
 
 def checked(advice):
-    return SimpleNamespace(next=advice, inspection=SimpleNamespace(diagnosis=SimpleNamespace(advice=advice)))
+    critical = [SimpleNamespace(check="writes")] if ROUTER in advice else []
+    diagnosis = SimpleNamespace(advice=[] if critical else advice)
+    return SimpleNamespace(next=advice, of=lambda _: critical, inspection=SimpleNamespace(diagnosis=diagnosis))
 
 
 @pytest.fixture
@@ -64,6 +67,12 @@ def test_operator_gets_time_for_its_own_repair(kube, repair):
     assert repair([wait], [REPAIR], [REPAIR], [], operator_seconds=600).outcome == "unneeded"
     assert cures(kube) == []
     assert repair([wait], [REPAIR], []).outcome == "healed"
+
+
+def test_cluster_is_healed_only_when_the_routers_have_followed(repair, monkeypatch):
+    assert repair([REPAIR], [ROUTER], []).outcome == "healed"
+    monkeypatch.setattr(step, "SETTLE_SECONDS", 0)
+    assert repair([REPAIR], [ROUTER]).outcome == "stopped"
 
 
 def test_at_most_three_cures_start_in_an_hour(kube, repair, monkeypatch):
