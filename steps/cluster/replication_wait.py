@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
 from steps.cluster.topology import Topology
 from steps.core.errors import Temporary
 from steps.core.log import log
+from steps.core.polling import poll
 from steps.core.threads import map_in_threads
 
 APPLY_SECONDS = 900.0
+REJOIN_SECONDS = 120.0
 
 
 def wait_until_applied(topology: Topology, credentials: Credentials, gtids: str) -> None:
@@ -20,6 +24,26 @@ def wait_until_applied(topology: Topology, credentials: Credentials, gtids: str)
         raise Temporary(
             f"All rows are committed, but {', '.join(lagging)} did not apply them within {APPLY_SECONDS:.0f} s."
         )
+
+
+def wait_for_members(read: Callable[[], Topology], before: Topology, credentials: Credentials, gtids: str) -> str:
+    """Call `wait_until_applied`, and return the secondaries of `before` that have left the group and do not rejoin."""
+
+    def lost() -> str:
+        now = read()
+        online = {member.pod for member in (now.primary, *now.secondaries) if member}
+        return ", ".join(member.pod for member in before.secondaries if member.pod not in online)
+
+    for _ in poll(REJOIN_SECONDS, interval=2):
+        try:
+            wait_until_applied(read(), credentials, gtids)
+        except Temporary:
+            # The group needs some seconds to notice that a member has failed.
+            if not any(lost() for _ in poll(15, interval=2)):
+                raise
+        if not (pods := lost()):
+            break
+    return pods
 
 
 def _wait(host: str, member: str, credentials: Credentials, gtids: str) -> bool:

@@ -61,16 +61,22 @@ def _may_include(chunks: Iterator[bytes]) -> bool:
 def _inlined(line: bytes, path: Path, parents: tuple[Path, ...]) -> Iterator[bytes]:
     if not _SOURCE.fullmatch(line):
         raise ToolError(f"{parents[-1]}: put the command `source {path.name}` on a line of its own")
-    yield from sql_text(path, lambda _size: None, parents)
-    yield b"\n"
+    tail = b""
+    for chunk in sql_text(path, lambda _size: None, parents):
+        tail = chunk.rstrip()[-1:] or tail
+        yield chunk
+    yield b"\n" if tail == b";" else b"\n\\g\n"  # The end of a file also ends its last statement.
 
 
 def _included(path: Path, line: int, name: bytes, parents: tuple[Path, ...]) -> Path:
     """Return the file that a `source` command names. Links are resolved, so that no other folder can be read."""
     folder = (*parents, path)[0].parent.resolve()
     other = (folder / os.fsdecode(name)).resolve()
-    if other.parent != folder or not other.is_file():
-        raise ToolError(f"{path}, line {line}: {os.fsdecode(name)} is not a file in {folder}. Copy it into that folder")
+    if folder not in other.parents or not other.is_file():
+        raise ToolError(
+            f"{path}, line {line}: {os.fsdecode(name)} is not a file in or below {folder}. "
+            "Put it there, and write its path relative to that folder"
+        )
     if other in map(Path.resolve, (*parents, path)):
         raise ToolError(f"{path}, line {line}: {other.name} includes itself. Remove that line")
     return other

@@ -17,7 +17,7 @@ _STORAGE_LOCATION = re.compile(
     r"""|\b(?:DATA|INDEX)\s+DIRECTORY\s*=\s*'(?:[^'\\]|''|\\.)*'"""
 )
 _ENGINE = re.compile(r"""(?P<kept>'(?:[^'\\]|''|\\.)*')|(?P<engine>\bENGINE=\w+)| ROW_FORMAT=FIXED\b""")
-_UUID_COLUMN = "`my_row_key` binary(16) NOT NULL DEFAULT (uuid_to_bin(uuid(),1)) INVISIBLE"
+UUID_COLUMN = "`my_row_key` binary(16) NOT NULL DEFAULT (uuid_to_bin(uuid(),1)) INVISIBLE"
 
 _VERSION_COMMENT = re.compile(r"/\*!\d{5} (CREATE DEFINER=.*)\*/", re.DOTALL)
 _DATA_ACCESS = re.compile(r"\) RETURNS [^\n]*\n((?:    MODIFIES SQL DATA\n)?)")
@@ -56,7 +56,7 @@ def uuid_key(definition: Definition) -> str:
     The key includes that column, because MySQL stores zeros instead of a UUID for an INSERT without a column list.
     """
     counter = [quoted(column.written_name) for column in definition.columns if column.auto_increment]
-    return f"  {_UUID_COLUMN},\n  PRIMARY KEY ({','.join([*counter, '`my_row_key`'])}),\n"
+    return f"  {UUID_COLUMN},\n  PRIMARY KEY ({','.join([*counter, '`my_row_key`'])}),\n"
 
 
 def with_invisible_key(sql: str) -> str:

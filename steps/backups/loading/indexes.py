@@ -37,6 +37,8 @@ ALTER_TIMEOUT_SECONDS = 24 * 3600.0
 
 MIN_BYTES = 8 * 1024 * 1024
 """Size in bytes below which a table's indexes are not deferred, because a separate ALTER TABLE would be slower."""
+MAX_BYTES = 1024**3
+"""Size above which they are not deferred either. Each member sorts them in `tmpdir`, on its node's root disk."""
 
 
 @dataclass(frozen=True)
@@ -109,7 +111,9 @@ class DeferredIndexes:
         """Return the statements of a table's DDL file, with the deferred parts removed from CREATE TABLE."""
         original, reduced = create_table(table.ddl), self.of(table).create
         return [
-            replace(statement, sql=reduced) if statement.sql == original else statement
+            replace(statement, sql=reduced)
+            if statement.sql == original and table.data_bytes <= MAX_BYTES
+            else statement
             for statement in statements(table.ddl)
         ]
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from dataclasses import replace as replaced
+from functools import partial
 
 from steps.backups.catalog.foreign_dumps import log_disabled_events
 from steps.backups.loading.load import RestoreOutputs
@@ -15,7 +16,7 @@ from steps.clients.mysql.connection import Credentials, query
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import require_writable
 from steps.cluster.credentials import root_credentials
-from steps.cluster.replication_wait import wait_until_applied
+from steps.cluster.replication_wait import wait_for_members
 from steps.cluster.topology import read_topology
 from steps.core.errors import Temporary
 from steps.core.log import log
@@ -41,19 +42,24 @@ def on_primary(
     kube: Kube, cluster: str, work: Callable[[Target], RestoreOutputs], is_alone: IsAlone, *, foreign: bool = False
 ) -> RestoreOutputs:
     """Run `work` on the primary, retry it after a failover, and wait until all members have applied its changes."""
+    before = None
     for attempts_left in reversed(range(ATTEMPTS)):
         target = replaced(find_primary(kube, cluster), is_alone=is_alone)
+        read = partial(read_topology, kube, cluster, credentials=target.credentials)
+        before = before or read()
         try:
             outputs = work(target)
             with target.session() as connection:
                 if foreign:
                     log_disabled_events(connection)
                 gtids = str(query(connection, "SELECT @@global.gtid_executed")[0][0])
-            started, topology = time.monotonic(), read_topology(kube, cluster, credentials=target.credentials)
-            wait_until_applied(topology, target.credentials, gtids)
+            started = time.monotonic()
+            if lost := wait_for_members(read, before, target.credentials, gtids):
+                missing = filter(None, [outputs.missing_objects, f"member {lost} (left the group; run check-cluster)"])
+                outputs = replaced(outputs, verdict="incomplete", missing_objects=",".join(missing))
             waited = time.monotonic() - started
             log("restore-applied", seconds=round(waited, 3))
-            return replaced(outputs, seconds_applied=round(outputs.seconds + waited, 3), members_online=topology.online)
+            return replaced(outputs, seconds_applied=round(outputs.seconds + waited, 3), members_online=read().online)
         except Temporary as error:
             if not attempts_left:
                 raise

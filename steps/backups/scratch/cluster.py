@@ -33,6 +33,7 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.owner import owner_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
+from steps.clients.mysql.option_file import merge_settings
 from steps.cluster import client
 from steps.cluster.client import CLUSTER_LABEL, CLUSTERS, Kube
 from steps.cluster.credentials import root_credentials
@@ -178,6 +179,10 @@ def scratch_cluster(
     resource["spec"].update({"version": version} if version else {})
     if model := SourceSpec.of(Cluster({"metadata": {"name": order.cluster}, **source})) if source else stored:
         resource["spec"].update(scratch_fields(model, name))
+    if order.mode == "script" and (mycnf := resource["spec"].get("mycnf")):
+        # A script may use MyISAM, and must not reach other servers through FEDERATED tables.
+        mycnf = mycnf if "[mysqld]" in mycnf else f"[mysqld]\n{mycnf}"
+        resource["spec"]["mycnf"] = merge_settings(mycnf, {}, removed=["disabled_storage_engines", "federated"])
     pod_spec = resource["spec"].get("podSpec") or {}
     resource["spec"]["podSpec"] = {**pod_spec, "terminationGracePeriodSeconds": GRACE_SECONDS}
     metadata = resource["metadata"]

@@ -12,7 +12,7 @@ that a repeated run can continue.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from steps.backups.dump_format.coverage import COMPLETE
@@ -76,12 +76,16 @@ class Swap:
                 "the restore again."
             )
 
-    def run(self, connection: Connection) -> None:
+    def run(self, connection: Connection, guard: Callable[[Connection], None] | None = None) -> None:
         """Make one attempt to swap the staged and live tables. `with_short_locks` provides the connection."""
         catalog = self._read(connection)
         if self._swapped not in catalog.tables:
             self.check_names(connection)
             self._record_old_objects(connection, catalog)
+            for table, keys in self._outward.items():  # Under LOCK TABLES, a key to a missing table cannot be added.
+                if (staged := self._names.staged(table)) in catalog.tables:
+                    orphaned = [key for key in keys if key.parent not in catalog.tables]
+                    self._add_missing_keys(connection, staged, orphaned, catalog)
         self._create_schemas(connection)
         lock_tables(connection, self._to_lock(catalog))
         locked = self._read(connection)
@@ -89,6 +93,8 @@ class Swap:
             # Start over, because DDL that ran before the lock was granted may have changed the table definitions.
             raise TryAgain
         if self._swapped not in locked.tables:
+            if guard:
+                guard(connection)
             self._prepare(connection, locked)
             self._rename(connection, self._read(connection))
         self._move_old_tables(connection)

@@ -60,6 +60,7 @@ def replace_tables(
     parallel: int,
     accept: bool,
     hooks: Hooks | None = None,
+    guard: Callable[[Connection], None] | None = None,
 ) -> None:
     """Run the remaining phases of a staged restore. The caller then marks the restore as ``done``.
 
@@ -69,6 +70,7 @@ def replace_tables(
         state: A restore in one of REPLACE_PHASES.
         parallel: Number of connections that load rows.
         accept: Replace the old objects even if the server rejects some new ones.
+        guard: Called in the session that has locked the old tables. It can raise StepError to prevent the swap.
 
     Raises:
         StepError: The restore failed. The message says whether the tables were replaced.
@@ -90,7 +92,8 @@ def replace_tables(
         if state.phase == SWAP:
             if not query(connection, "SELECT @@group_replication_single_primary_mode")[0][0]:
                 log("swap-in-multi-primary-mode", members=target.others)
-            with_short_locks(target, names.schemas, Swap(connection, state, plan, triggers, bool(hooks)).run)
+            swap = Swap(connection, state, plan, triggers, bool(hooks))
+            with_short_locks(target, names.schemas, lambda worker: swap.run(worker, guard))
             restore_state.enter_phase(connection, state, SWAPPED)
         _finish(connection, target, plan, state, triggers, missing)
         if not hooks:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from steps.backups.loading.indexes import MIN_BYTES, split_definition
+from steps.backups.loading.indexes import MAX_BYTES, MIN_BYTES, split_definition
 from steps.clients.mysql.connection import Connection, query, refuses_statement
 from steps.clients.mysql.tokens import Name
 from steps.core.log import log
@@ -19,7 +19,7 @@ class RemovedIndexes:
 
     def __init__(self, connection: Connection, staging: Mapping[str, str], row_bytes: Mapping[Name, int]) -> None:
         self._connection, self._staging = connection, staging
-        self._large = {name for name, size in row_bytes.items() if size >= MIN_BYTES}
+        self._large = {name for name, size in row_bytes.items() if MIN_BYTES <= size <= MAX_BYTES}
         self.pending: list[str] = []
 
     def remove(self, name: Name) -> None:

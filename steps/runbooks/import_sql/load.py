@@ -5,9 +5,11 @@ The import is recorded like a restore with `replace`, so health checks and backu
 
 from __future__ import annotations
 
+import hashlib
 import re
+from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
@@ -22,7 +24,6 @@ from steps.backups.swap.displaced_tables import plan_moves, read_displaced, save
 from steps.backups.swap.old_rows import describe_old_rows
 from steps.backups.swap.replace import discard, replace_tables
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, unquoted
-from steps.clients.mysql.tokens import Name
 from steps.cluster.restores.scope import Scope, read_existing_objects
 from steps.cluster.restores.state import ENDED_PHASES, LOCK, ROLLED_BACK, STAGING_PHASES, Restore, read_restores
 from steps.core.errors import Refused, StepError, Temporary
@@ -30,22 +31,23 @@ from steps.core.log import log
 from steps.core.report.text import counted, join_names
 from steps.runbooks.import_sql.reading.actions import actions
 from steps.runbooks.import_sql.reading.decoding import decoded
-from steps.runbooks.import_sql.reading.model import Survey
+from steps.runbooks.import_sql.reading.model import RawStatement, Survey, key_of
 from steps.runbooks.import_sql.reading.splitting import split
 from steps.runbooks.import_sql.reading.survey import survey
+from steps.runbooks.import_sql.script.adapt import adaptation_error
+from steps.runbooks.import_sql.script.needs import Needs, scan
+from steps.runbooks.import_sql.script.objects import list_objects
+from steps.runbooks.import_sql.script.server import Scratch
+from steps.runbooks.import_sql.script.transfer import Transfer
 from steps.runbooks.import_sql.staged_objects import delete_definitions, plan_of, read_plan
 from steps.runbooks.import_sql.staging import stage
+from steps.runbooks.import_sql.statements import Rejected
 from steps.runbooks.import_sql.stored_file import StoredFile
 
 PLACE = "SQL file "
 """The prefix of the column `backup` that distinguishes an import from a restore."""
-
-_OBJECTS = """
-SELECT 'table', table_schema, table_name FROM information_schema.tables
-UNION ALL SELECT LOWER(routine_type), routine_schema, LOWER(routine_name) FROM information_schema.routines
-UNION ALL SELECT 'trigger', trigger_schema, LOWER(trigger_name) FROM information_schema.triggers
-UNION ALL SELECT 'event', event_schema, LOWER(event_name) FROM information_schema.events
-"""
+_ENGINE_LIMITS = (1005, 1030, 1031, 1071, 1075, 1117, 1118, 1478, 1709)
+"""Errors for tables and rows that other engines accept, but InnoDB does not."""
 
 
 @dataclass(frozen=True)
@@ -68,57 +70,42 @@ class Result:
         notes: Sentences about replaced objects and warnings.
         aside: The schemas that hold the replaced tables.
         missing: The objects that the server rejected after the swap, each with the reason.
+        needs: The existing objects that a script uses. None for a plain dump.
     """
 
     found: Survey
     notes: list[str] = field(default_factory=list)
     aside: list[str] = field(default_factory=list)
     missing: list[str] = field(default_factory=list)
+    needs: Needs | None = None
+    fingerprint: str = ""
+
+    def is_recorded_as(self, state: Restore) -> bool:
+        return state.fingerprint == self.fingerprint and (
+            bool(self.needs) or state.scope.schemas == set(self.found.schemas)
+        )
 
 
-def import_file(file: StoredFile, target: Target, request: Request) -> Result:
-    """Import a file into the group whose primary is `target`.
+def import_file(file: StoredFile, target: Target, request: Request, scratch: Scratch | None = None) -> Result:
+    """Import a file into the group whose primary is `target`. Only a plain dump can do without `scratch`.
 
     Raises:
         Refused: The file cannot be imported, or its objects exist. Nothing was changed.
         StepError: The server rejected a statement.
         Temporary: S3 or the server is unavailable. Call this again.
     """
-    found = _check_file(file, target, request)
-    result = Result(found)
+    result = _check_file(file, target, request)
     with target.session() as connection:
         # This session is idle during the load, and must keep the lock.
         query(connection, "SET wait_timeout = 604800")
         if not request.dry_run and not query(connection, "SELECT GET_LOCK(%s, %s)", [LOCK, LOCK_SECONDS])[0][0]:
             raise Temporary("A restore or import is running on this cluster. Wait for it, then run the import again.")
-        state = None if request.dry_run else _end_earlier_imports(connection, target, file, found, request)
+        state = None if request.dry_run else _end_earlier_imports(connection, target, file, result, request)
         if state is None:
-            if existing := check_existing(connection, found, request):
+            if existing := check_existing(connection, result.found, request):
                 result.notes.append(f"Existing objects that it replaces: {join_names(existing)}.")
-            if request.dry_run:
+            if request.dry_run or not (state := _load(connection, file, target, request, result, scratch)):
                 return result
-            plan = plan_of(PLACE + file.key[-400:], file.sha256, found.schemas)
-            state = restore_state.begin_restore(
-                connection, plan, request.workflow, request.invisible_key, [], gtids="not-new", staged=True
-            )
-            options = parameters_of(schema=request.schema, replace=request.replace, invisible_key=request.invisible_key)
-            save_parameters(connection, state.id, {"file": file.key, **options})
-            try:
-                todo = actions(split(decoded(file.chunks("load"))), found)
-                warnings = stage(target, state, found, todo, request.parallel)
-                check_existing(connection, found, request)
-                plan, there = read_plan(connection, state), read_existing_objects(connection)
-                save_moves(connection, state, plan_moves(connection, plan.scope, there, state.id, False, plan.coverage))
-            except BaseException:
-                with suppress(StepError):
-                    _discard(connection, target, state)
-                raise
-            result.notes += [
-                f"MySQL gave {counted(count, 'warning')} for the rows of {name}, so values may have been changed."
-                for name, count in warnings.most_common(20)
-            ]
-            restore_state.enter_phase(connection, state, STAGING_PHASES[-1])
-            _swap(connection, target, state)
         aside = read_displaced(connection, state)
         result.aside = sorted(set(aside.schemas.values()) & read_existing_objects(connection).schemas)
         if old_rows := describe_old_rows(aside):
@@ -127,32 +114,84 @@ def import_file(file: StoredFile, target: Target, request: Request) -> Result:
     return result
 
 
-def _check_file(file: StoredFile, target: Target, request: Request) -> Survey:
+def _load(
+    connection: Connection, file: StoredFile, target: Target, request: Request, result: Result, scratch: Scratch | None
+) -> Restore | None:
+    """Fill the staging schemas and swap the tables in. Return None if a script changes nothing."""
+    found, transfer = result.found, None
+    statements = _statements(file, "load", found.options.sql_mode)
+    if result.needs:
+        if not scratch:
+            raise Refused.because([f"{found.script}, so the file needs a scratch server. Run import-sql"])
+        transfer = Transfer(target, scratch, found, result.needs, request.replace)
+        result.notes += transfer.run_script(statements)
+        _check_schema(connection, found)
+        if not found.schemas:
+            return None
+    plan = plan_of(PLACE + file.key[-400:], result.fingerprint, found.schemas)
+    plan = replace(plan, schemas=transfer.plan.schemas) if transfer else plan
+    state = restore_state.begin_restore(
+        connection, plan, request.workflow, request.invisible_key, [], gtids="not-new", staged=True
+    )
+    options = parameters_of(schema=request.schema, replace=request.replace, invisible_key=request.invisible_key)
+    save_parameters(connection, state.id, {"file": file.key, **options})
+    try:
+        if transfer:
+            transfer.stage(connection, state, request.parallel)
+        else:
+            warnings = stage(target, state, found, actions(statements, found), request.parallel)
+            result.notes += [
+                f"MySQL gave {counted(count, 'warning')} for the rows of {name}, so values may have been changed."
+                for name, count in warnings.most_common(20)
+            ]
+            check_existing(connection, found, request)
+        plan, there = read_plan(connection, state), read_existing_objects(connection)
+        save_moves(connection, state, plan_moves(connection, plan.scope, there, state.id, False, plan.coverage))
+    except BaseException as error:
+        with suppress(StepError):
+            _discard(connection, target, state)
+        if isinstance(error, Rejected) and error.name in found.converted and error.errno in _ENGINE_LIMITS:
+            raise adaptation_error(str(error.name), "engine changed to InnoDB", error.cause) from None
+        raise
+    restore_state.enter_phase(connection, state, STAGING_PHASES[-1])
+    _swap(connection, target, state, transfer.guard if transfer else None)
+    return state
+
+
+def _statements(file: StoredFile, activity: str, sql_mode: str) -> Iterator[RawStatement]:
+    return split(decoded(file.chunks(activity)), sql_mode=sql_mode)
+
+
+def _check_file(file: StoredFile, target: Target, request: Request) -> Result:
     """Make the first pass. Raise Refused if the file cannot be imported."""
     with target.session() as connection:
         accounts = [(str(user), str(host)) for user, host in query(connection, "SELECT user, host FROM mysql.user")]
-        ((version, fold_case),) = query(connection, "SELECT VERSION(), @@lower_case_table_names")
-        existing = {str(name) for (name,) in query(connection, "SHOW DATABASES")}.difference(SYSTEM_SCHEMAS)
-    major, minor, patch = map(int, re.findall(r"\d+", version)[:3])
-    statements = split(decoded(file.chunks("check")))
-    number = major * 10000 + minor * 100 + patch
-    schema = unquoted(request.schema) if re.fullmatch(QUOTED_NAME, request.schema) else request.schema
-    found = survey(statements, schema, request.invisible_key, accounts, None, number, bool(fold_case))
-    if found.refusals:
-        raise Refused.because(found.refusals)
-    if schema:
-        _check_schema(found, schema.lower() if fold_case else schema, existing)
+        ((version, fold, mode),) = query(connection, "SELECT VERSION(), @@lower_case_table_names, @@global.sql_mode")
+        major, minor, patch = map(int, re.findall(r"\d+", version)[:3])
+        number = major * 10000 + minor * 100 + patch
+        schema = unquoted(request.schema) if re.fullmatch(QUOTED_NAME, request.schema) else request.schema
+        schema = schema.lower() if fold else schema
+        statements, live = _statements(file, "check", mode), frozenset(list_objects(connection))
+        found = survey(statements, schema, request.invisible_key, accounts, None, number, bool(fold), mode, live)
+        if found.refusals:
+            raise Refused.because(found.refusals)
+        result = Result(found, fingerprint=file.sha256)
+        if found.script:
+            result.needs = scan(connection, _statements(file, "check", mode), found)
+            result.fingerprint = hashlib.sha256(f"{file.sha256} {schema}".encode()).hexdigest()
+        _check_schema(connection, found)
     log("sql-file-checked", schemas=sorted(found.schemas), statements=found.statements)
-    return found
+    return result
 
 
-def _check_schema(found: Survey, schema: str, existing: set[str]) -> None:
+def _check_schema(connection: Connection, found: Survey) -> None:
     """Raise Refused if the import could change a schema other than the one that the user named."""
-    changed = set(found.schemas)
+    schema, changed = found.options.default_schema, set(found.schemas)
+    existing = read_existing_objects(connection).schemas.difference(SYSTEM_SCHEMAS)
     if found.enabled_events:
         # An event starts by itself, and can use the file's other programs and views.
         changed |= {name for name in existing if name.lower() in found.qualifiers}
-    if others := sorted(changed - {schema}):
+    if schema and (others := sorted(changed - {schema})):
         reason = (
             f"schema is {schema}, but the file or its events could change {join_names(others)}. To import into "
             f"{schema}, remove the file's CREATE DATABASE and USE statements and the other schemas' names. To import "
@@ -163,14 +202,8 @@ def _check_schema(found: Survey, schema: str, existing: set[str]) -> None:
 
 def check_existing(connection: Connection, found: Survey, request: Request) -> list[str]:
     """Return the file's objects that already exist. Raise Refused if there are any and `replace` is not set."""
-    live = {(str(kind), Name(str(schema), str(name))) for kind, schema, name in query(connection, _OBJECTS)}
-
-    def exists(kind: str, name: Name) -> bool:
-        if kind in ("table", "view"):
-            return ("table", name) in live
-        return (kind, Name(name.schema, name.table.lower())) in live
-
-    existing = list(dict.fromkeys(str(name) for kind, name in found.objects if exists(kind, name)))
+    live = list_objects(connection)
+    existing = list(dict.fromkeys(str(name) for kind, name in found.objects if key_of(kind, name) in live))
     if existing and not request.replace:
         raise Refused(
             f"The cluster already has {join_names(existing)}. Nothing was changed. Import into another schema or "
@@ -180,16 +213,17 @@ def check_existing(connection: Connection, found: Survey, request: Request) -> l
 
 
 def _end_earlier_imports(
-    connection: Connection, target: Target, file: StoredFile, found: Survey, request: Request
+    connection: Connection, target: Target, file: StoredFile, result: Result, request: Request
 ) -> Restore | None:
     """Finish or discard the interrupted imports. Return the state of this import if it is thereby done."""
-    scope, done = Scope(frozenset(found.schemas)), None
+    scope, done = Scope(frozenset(result.found.schemas)), None
     for other in read_restores(connection):
-        same = other.fingerprint == file.sha256 and other.scope == scope
+        same = result.is_recorded_as(other)
         if other.phase in ENDED_PHASES:
             if same and other.phase == "done" and request.workflow == other.workflow != "" and file.key in other.backup:
-                tables = {name for kind, name in found.objects if kind == "table"}
-                done = other if tables <= read_existing_objects(connection).tables else done
+                tables = {name for kind, name in result.found.objects if kind == "table" and not result.needs}
+                there = read_existing_objects(connection)
+                done = other if tables <= there.tables and other.scope.schemas <= there.schemas else done
         elif not other.backup.startswith(PLACE):
             if other.scope.overlaps(scope):
                 raise Refused.because([f"a restore of {other.scope} is not finished. Finish or abandon it first"])
@@ -201,10 +235,13 @@ def _end_earlier_imports(
     return done
 
 
-def _swap(connection: Connection, target: Target, state: Restore) -> None:
+def _swap(
+    connection: Connection, target: Target, state: Restore, guard: Callable[[Connection], None] | None = None
+) -> None:
     """Swap the staged tables in, and create the other objects."""
     # The rows are loaded, so the swap reads no file. The programs were tested when they were staged.
-    replace_tables(connection, FolderSource(Path()), target, read_plan(connection, state), state, 1, accept=True)
+    plan = read_plan(connection, state)
+    replace_tables(connection, FolderSource(Path()), target, plan, state, 1, accept=True, guard=guard)
     for schema in read_displaced(connection, state).schemas.values():
         if not read_catalog(connection, [schema]).tables:
             query(connection, f"DROP DATABASE IF EXISTS {quoted(schema)}")
@@ -213,5 +250,6 @@ def _swap(connection: Connection, target: Target, state: Restore) -> None:
 
 
 def _discard(connection: Connection, target: Target, state: Restore) -> None:
-    discard(connection, target, state)
+    with restore_state.local_infile(connection, state):  # This resets the variable after a killed load.
+        discard(connection, target, state)
     restore_state.enter_phase(connection, state, ROLLED_BACK)

@@ -7,7 +7,7 @@ They are stored in the cluster, because a run that was killed during the swap ca
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -38,21 +38,29 @@ def save_definitions(
     Args:
         views: The SQL of each view. Views are not staged, because they may use tables that the file does not contain.
     """
+    schemas = TemporaryNames(state).schemas
+    texts = []
+    for live, staging in schemas.items():
+        stored = _read_schema(connection, staging, {name for schema, name in enabled_events if schema == live})
+        text = json.dumps({**stored, "views": {name: sql for (schema, name), sql in views.items() if schema == live}})
+        for other_live, other_staging in schemas.items():
+            text = text.replace(quoted(other_staging), json.dumps(quoted(other_live))[1:-1])
+        texts.append(text)
+    store(connection, state, texts)
+    for (schema, table), keys in planned_constraints(read_plan(connection, state))[1].items():
+        for key in keys:
+            query(connection, f"ALTER TABLE {qualified((schemas[schema], table))} DROP FOREIGN KEY {quoted(key.name)}")
+
+
+def store(connection: Connection, state: Restore, texts: Iterable[str]) -> None:
+    """Store the JSON for `schema_plan` of each schema, in the order of their names."""
     query(
         connection,
         f"CREATE TABLE IF NOT EXISTS {_TABLE} (restore_id CHAR(32) CHARACTER SET ascii, number INT,"
         " definitions LONGTEXT NOT NULL, PRIMARY KEY (restore_id, number))",
     )
-    schemas = TemporaryNames(state).schemas
-    for number, (live, staging) in enumerate(schemas.items()):
-        stored = _read_schema(connection, staging, {name for schema, name in enabled_events if schema == live})
-        text = json.dumps({**stored, "views": {name: sql for (schema, name), sql in views.items() if schema == live}})
-        for other_live, other_staging in schemas.items():
-            text = text.replace(quoted(other_staging), json.dumps(quoted(other_live))[1:-1])
+    for number, text in enumerate(texts):
         query(connection, f"INSERT INTO {_TABLE} VALUES (%s, %s, %s)", [state.id, number, text])
-    for (schema, table), keys in planned_constraints(read_plan(connection, state))[1].items():
-        for key in keys:
-            query(connection, f"ALTER TABLE {qualified((schemas[schema], table))} DROP FOREIGN KEY {quoted(key.name)}")
 
 
 def _read_schema(connection: Connection, schema: str, enabled_events: Collection[str]) -> dict[str, Any]:
@@ -82,9 +90,10 @@ def read_plan(connection: Connection, state: Restore) -> RestorePlan:
     """Return the plan for the stored definitions. It leaves out, and thus keeps, all objects that the file lacks."""
     rows = query(connection, f"SELECT definitions FROM {_TABLE} WHERE restore_id = %s ORDER BY number", [state.id])
     schemas = [
-        _schema_plan(name, json.loads(text)) for name, (text,) in zip(TemporaryNames(state).schemas, rows, strict=True)
+        schema_plan(name, json.loads(text)) for name, (text,) in zip(TemporaryNames(state).schemas, rows, strict=True)
     ]
     contents = frozenset(item for schema in schemas for item in schema.objects())
+    contents |= {(kind, name) for (text,) in rows for kind, name in json.loads(text).get("dropped", ())}
     plan = plan_of(state.backup, state.fingerprint, ())
     return replace(plan, schemas=tuple(schemas), coverage=Coverage(limited=_KINDS, contents=contents))
 
@@ -95,7 +104,7 @@ def plan_of(place: str, fingerprint: str, schemas: Collection[str]) -> RestorePl
     return RestorePlan(place, fingerprint, layout.Instance([], {}, [], "", "", ""), False, empty, "", "", "")
 
 
-def _schema_plan(schema: str, stored: dict[str, Any]) -> SchemaPlan:
+def schema_plan(schema: str, stored: dict[str, Any]) -> SchemaPlan:
     tables = []
     for name, (ddl, triggers) in stored["tables"].items():
         # The swap protects older snapshots only from tables that have a chunk.

@@ -12,7 +12,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.swap.displaced_tables import with_schema_name
 from steps.backups.swap.staging import TemporaryNames
 from steps.clients.mysql.connection import Connection, query, quoted
-from steps.clients.mysql.tokens import Cursor, Name, tokenize
+from steps.clients.mysql.tokens import Name
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import Restore
 from steps.runbooks.import_sql.indexes import RemovedIndexes
@@ -35,6 +35,8 @@ def stage(target: Target, state: Restore, found: Survey, todo: Iterable[Action],
             StagingSession(stack.enter_context(limited.session(ALTER_TIMEOUT_SECONDS)), names.schemas)
             for _ in range(parallel + 1)
         )
+        if target.others:  # A secondary leaves the group if a table is valid only without strict mode.
+            query(tables.connection, "SET innodb_strict_mode = DEFAULT")
         alters = stack.enter_context(limited.session(ALTER_TIMEOUT_SECONDS))
         indexes = RemovedIndexes(alters, names.schemas, found.row_bytes)
         loader = stack.enter_context(closing(RowLoader(others)))
@@ -46,8 +48,6 @@ def stage(target: Target, state: Restore, found: Survey, todo: Iterable[Action],
                 if indexes.pending or not isinstance(action, Create):
                     loader.drain()
                     indexes.add_back()
-                if isinstance(action, Drop):
-                    programs = _without_triggers(programs, action.name)
                 tables.run(action)
             elif action.kind != "schema":
                 programs.append(action)
@@ -71,20 +71,6 @@ def stage(target: Target, state: Restore, found: Survey, todo: Iterable[Action],
     with target.session() as connection:
         save_definitions(connection, state, views, found.enabled_events)
     return loader.warnings
-
-
-def _without_triggers(programs: list[Action], table: Name) -> list[Action]:
-    """Remove the statements for the triggers of a table that the file drops again."""
-    kept: list[Action] = []
-    on_table: dict[Name, bool] = {}
-    for action in programs:
-        if action.kind == "trigger" and isinstance(action, Create):
-            cursor = Cursor(tokenize(action.sql.decode(errors="replace")), action.name.schema)
-            cursor.skip_to("ON")
-            on_table[action.name] = cursor.name() == table
-        if action.kind != "trigger" or not on_table[action.name]:
-            kept.append(action)
-    return kept
 
 
 def _create_schema(connection: Connection, like: str, name: str) -> str:

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 
+from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target
 from steps.backups.swap.staging import TemporaryNames
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
@@ -21,6 +22,7 @@ _ROW_ERRORS = {1062: "Duplicate entry", 1292: "Incorrect value", 1064: "Syntax e
 _ROW_ERRORS |= {1366: "Incorrect value, or text that is not in the character set of SET NAMES"}
 """Short descriptions of the errors whose messages quote row values, which must not be logged."""
 _ACCESS_DENIED = (1044, 1142, 1227, 1370)
+_TRUNCATED = 1265
 _NOT_TEXT = 1300
 """The parser's warning about binary data without `_binary`, as mariadb-dump writes it. The value is not changed."""
 _NAME_ENDS = frozenset({"(", "FOR", "SCHEDULE", "VALUES", "VALUE", "SET", "SELECT"})
@@ -31,12 +33,22 @@ class Rejected(StepError):
 
     def __init__(self, action: Action, error: Exception) -> None:
         self.errno = int(getattr(error, "errno", 0))
+        self.name = action.name
         hidden = isinstance(action, Rows) and self.errno in _ROW_ERRORS
-        reason = f"{self.errno}: {_ROW_ERRORS[self.errno]}" if hidden else str(error)
-        super().__init__(
-            f"MySQL rejected line {action.line} of the file ({action.kind} {action.name}): {reason.rstrip('.')}. "
-            "Correct the file and import it again."
-        )
+        reason = f"{self.errno}: {_ROW_ERRORS[self.errno]}" if hidden else without_row_values(str(error))
+        subject = f" ({action.kind} {action.name})" if action.kind else ""
+        self.cause = f"MySQL rejected line {action.line} of the file{subject}: {reason.rstrip('.')}."
+        super().__init__(f"{self.cause} Correct the file and import it again.")
+
+
+def value_warnings(connection: Connection, count: int) -> list[int]:
+    """Return the codes of the last statement's warnings that can mean a changed value."""
+    # The parser's warnings come first, so the last ones show whether there are others.
+    return [
+        int(code)
+        for level, code, text in query(connection, f"SHOW WARNINGS LIMIT {max(0, count - 10)}, 10")
+        if code != _NOT_TEXT and (level != "Note" or code == _TRUNCATED) and "future release" not in str(text)
+    ]
 
 
 @contextmanager
@@ -79,9 +91,7 @@ class StagingSession:
                 self._current = action.session, schema
             sql = redirected(action, self._staging, self._fold_case)
             count = int(self.connection.cmd_query(sql)["warning_count"])
-            # The parser's warnings come first, so the last one shows whether there are others.
-            last = query(self.connection, f"SHOW WARNINGS LIMIT {count - 1}, 1") if 0 < count < 0xFFFF else []
-            return 0 if last and last[0][1] == _NOT_TEXT else count
+            return count if count and value_warnings(self.connection, count) else 0
         except mysql.connector.Error as error:
             if not refuses_statement(error) and error.errno not in _ACCESS_DENIED:
                 raise

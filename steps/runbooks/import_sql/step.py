@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 
 import click
 
@@ -21,11 +22,11 @@ from steps.cluster import options as shared
 from steps.cluster.options import resubmit
 from steps.cluster.policy import approved_plan
 from steps.cluster.policy.declared import read_declarations
-from steps.cluster.replication_wait import wait_until_applied
+from steps.cluster.replication_wait import wait_for_members
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import ENDED_PHASES, read_restores
 from steps.cluster.topology import read_topology
-from steps.core.advice import offer
+from steps.core.advice import offer, submit
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import Incomplete, StepError, Temporary
 from steps.core.log import log
@@ -35,6 +36,7 @@ from steps.core.termination import fail_on_sigterm
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.import_sql.load import Request, Result, check_existing, import_file
 from steps.runbooks.import_sql.runbook import RUNBOOK
+from steps.runbooks.import_sql.script.server import scratch_on_demand
 from steps.runbooks.import_sql.stored_file import StoredFile
 
 KEY = Text("a key in the bucket", "A-Za-z0-9_./+=@:, ()-", 900, first="A-Za-z0-9_", example="imports/shop.sql.gz")
@@ -65,7 +67,7 @@ class ImportOptions(shared.RunOptions):
 
 @dataclass(frozen=True)
 class ImportOutputs:
-    verdict: str = parameter("planned, complete, or incomplete if the server rejected some objects.", is_global=True)
+    verdict: str = parameter("planned, complete, or incomplete if an object or a member is missing.", is_global=True)
     summary: str = parameter("The file's objects, and each adaptation and skipped statement.", is_global=True)
     aside: str = parameter("Schemas that hold the replaced tables, separated by commas.", is_global=True)
     seconds: float = parameter("Seconds until every ONLINE member had applied all rows.", is_global=True)
@@ -100,10 +102,13 @@ class SqlImport(Change[ImportOptions, ImportOutputs]):
                     return Plan(actions=["finish an import of this file whose tables are already in place"], scope=())
                 existing = check_existing(connection, result.found, self.request)
         lines = summary(result)
+        if result.needs:
+            lines.append("The script has not run yet, so its errors and further adaptations are not known.")
         if self.dry_run:
             lines.append("The file stays in the bucket.")
             offer(resubmit(RUNBOOK.name, self.options, "Import the file, as the dry run has planned."))
         scope = [f"import the file with SHA-256 {self.stored.sha256}", *(f"replace {name}" for name in existing)]
+        scope += [f"use or change {name}" for name in (result.needs.names if result.needs else ())]
         may_grow = "the number of rows in the replaced tables" if existing else ""
         return Plan(text="\n  ".join(lines), scope=scope, may_grow=may_grow)
 
@@ -113,21 +118,29 @@ class SqlImport(Change[ImportOptions, ImportOutputs]):
     def apply(self) -> None:
         with self._deleting_rejected_upload():
             self.target = find_primary(self.kube, self.cluster)
-            self.result = import_file(self.stored, self.target, self.request)
+            self.read_topology = partial(read_topology, self.kube, self.cluster, credentials=self.target.credentials)
+            self.before = self.read_topology()
+            with scratch_on_demand(self.kube, self.bucket, self.cluster, self.workflow) as scratch:
+                self.result = import_file(self.stored, self.target, self.request, scratch)
         self.summary = "\n  ".join(summary(self.result))
         self.aside = ",".join(self.result.aside)
 
     def verify(self) -> None:
         with self.target.session() as connection:
             gtids = str(query(connection, "SELECT @@global.gtid_executed")[0][0])
-        credentials = self.target.credentials
-        wait_until_applied(read_topology(self.kube, self.cluster, credentials=credentials), credentials, gtids)
+        self.lost = wait_for_members(self.read_topology, self.before, self.target.credentials, gtids)
+
+    def after_failure(self, failure: str) -> str:
+        return failure  # `apply` has already removed the scratch server and the staged tables.
 
     def conclude(self) -> None:
         if self.stored.is_upload:
             self.bucket.delete(self.stored.key)
+        self.verdict = "incomplete"
+        if self.lost:
+            advice = [submit("check-cluster", "Find out why the member left.", cluster=self.cluster)]
+            raise Incomplete(f"The file is imported, but {self.lost} left the group meanwhile.", None, advice)
         if missing := "; ".join(self.result.missing[:20]):
-            self.verdict = "incomplete"
             raise Incomplete(f"All rows are imported, but MySQL rejected these objects: {missing}. Create them.")
         self.verdict = "complete"
 
@@ -138,7 +151,7 @@ class SqlImport(Change[ImportOptions, ImportOutputs]):
     def _is_swapped_in(self, connection: Connection, result: Result) -> bool:
         """Return whether this run or an interrupted one has already swapped in the file's tables."""
         for state in read_restores(connection):
-            if state.fingerprint != self.stored.sha256 or state.scope.schemas != set(result.found.schemas):
+            if not result.is_recorded_as(state):
                 continue
             if state.phase == "done" and state.workflow == self.workflow and self.stored.key in state.backup:
                 return True
@@ -167,7 +180,11 @@ def summary(result: Result) -> list[str]:
     found = result.found
     kinds = Counter(kind for kind, name in found.objects if kind != "table" or ("view", name) not in found.objects)
     objects = ", ".join(counted(count, kind) for kind, count in kinds.items()) or "no objects"
-    lines = [f"The file has {objects} in {join_names(sorted(found.schemas))}.", *result.notes]
+    lines = [f"The file has {objects} in {join_names(sorted(found.schemas)) or 'any schema'}.", *result.notes]
+    way = f"script, which runs on a scratch server ({found.script})"
+    lines.insert(1, f"It is a {way if found.script else 'plain dump, which is loaded directly'}.")
+    if result.needs and result.needs.names:
+        lines.insert(2, f"Existing objects that are copied there: {join_names(result.needs.names)}.")
     for title, notes in (("Adapted", found.adaptations), ("Skipped", found.skipped)):
         texts = [f"{title}: {note}" for note in notes.values()]
         for text in texts:

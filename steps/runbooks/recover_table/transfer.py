@@ -2,32 +2,23 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
 from steps.backups.binlogs.replay.plan import RecoveryPlan
-from steps.backups.catalog.listing import OPERATOR_REQUESTS
-from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.comparison.checksums import checksum_again, checksum_snapshot
 from steps.backups.comparison.inventory import read_inventory
 from steps.backups.dump_format.metadata import RestorePlan, read_plan
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
-from steps.backups.dump_format.source import S3Source
-from steps.backups.dumping.dump import DumpOptions, write_dump
-from steps.backups.dumping.memory import BYTES_PER_CHUNK, MEMORY_MIB, plan_memory
-from steps.backups.dumping.snapshot import take_snapshot
-from steps.backups.encryption import Keyring
 from steps.backups.loading.load import RestoreOutputs, restore_from
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import Target
+from steps.backups.scratch.dump import RunDump
 from steps.backups.swap.replace import Hooks
 from steps.backups.swap.staging import TemporaryNames, relocated_plan
 from steps.clients.mysql.connection import Connection, query
-from steps.clients.s3.bucket import Bucket
-from steps.clients.s3.inventory import abort_upload, delete_objects, list_uploads
 from steps.cluster.restores.state import Restore
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -39,59 +30,11 @@ from steps.runbooks.recover_table.request import NAME, Request
 PARALLEL = 4
 
 
-@dataclass(frozen=True)
-class TemporaryDump:
-    """A dump of the recovered tables. It is outside `backups/`, so it is never treated as a backup."""
-
-    bucket: Bucket
-    namespace: str
-    workflow: str
-
-    @property
-    def prefix(self) -> str:
-        return f"runs/{self.workflow}/{NAME}.{self.namespace}/"
-
-    @property
-    def source(self) -> S3Source:
-        return S3Source(self.bucket, self.prefix)
-
-    @property
-    def _name(self) -> str:
-        return f"{NAME}.{self.namespace}.{self.workflow}"
-
-    def is_complete(self) -> bool:
-        return bool(self.bucket.keys(self.prefix + MANIFEST))
+class TemporaryDump(RunDump):
+    runbook = NAME
 
     def write(self, scratch: Target, cluster: str, request: Request) -> None:
-        """Dump the requested tables, encrypted like a backup. The files of an interrupted attempt are deleted first."""
-        self.delete()
-        budget = plan_memory(MEMORY_MIB, PARALLEL)
-        self.bucket.part_bytes = budget.part_bytes
-        subject = "the scratch server"
-        keyring = Keyring.read(os.environ)
-        options = DumpOptions(
-            self._name,
-            cluster,
-            self.namespace,
-            subject,
-            _selection(request),
-            frozenset(),
-            BYTES_PER_CHUNK,
-            keyring=keyring,
-        )
-        with take_snapshot(scratch.host, scratch.port, scratch.credentials, budget.readers, what=subject) as snapshot:
-            write_dump(self.bucket, self.prefix, snapshot, options, sealed=True)
-
-    def delete(self) -> None:
-        if keys := self.bucket.keys(self.prefix):
-            # Delete the manifest before the data files, so that a partly deleted dump never looks complete.
-            self.bucket.delete(self.prefix + MANIFEST)
-            delete_objects(self.bucket, keys)
-            log("files-removed", prefix=self.prefix, files=len(keys))
-        # Also delete the marker for an unfinished encrypted dump, which an interrupted `write_dump` leaves behind.
-        self.bucket.delete(f"{OPERATOR_REQUESTS}/{self._name}")
-        for upload in list_uploads(self.bucket, self.prefix):
-            abort_upload(self.bucket, upload)
+        self.write_tables(scratch, _selection(request), cluster)
 
 
 def _selection(request: Request) -> Selection:

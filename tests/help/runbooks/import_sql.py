@@ -2,12 +2,15 @@
 
 import os
 import subprocess
+from contextlib import contextmanager
 
 from steps.backups.loading.rows import Target
+from steps.backups.loading.temporary_settings import typed
 from steps.clients.mysql.connection import query, session
 from steps.runbooks.import_sql.load import Request, import_file
+from steps.runbooks.import_sql.script.server import ImportDump, Scratch
 from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
-from tests.help.mysql.group import ROOT
+from tests.help.mysql.group import ROOT, as_new
 from tiphys.local.mysql import packages
 
 SHOP = r"""
@@ -66,11 +69,37 @@ def contents(host, schema, credentials=ROOT):
     return found
 
 
-def import_text(bucket, servers, text, **request):
+@contextmanager
+def as_scratch(server, bucket):
+    """Lend a running server to an import, and reset its data and settings afterwards."""
+    if server is None:
+        yield None
+        return
+
+    def start(_version):
+        as_new(server)
+        return Target(server.address, ROOT)
+
+    scratch = Scratch(start, ImportDump(bucket, "tests", "run"))
+    with session(server.address, 3306, ROOT) as connection:
+        before = dict(query(connection, "SHOW GLOBAL VARIABLES WHERE variable_name NOT LIKE 'gtid%'"))
+        try:
+            yield scratch
+        finally:
+            scratch.dump.delete()
+            as_new(server)
+            query(connection, "RESET PERSIST")
+            for name, value in query(connection, "SHOW GLOBAL VARIABLES"):
+                if before.get(name, value) != value:
+                    query(connection, f"SET GLOBAL {name} = %s", [typed(before[name])])
+
+
+def import_text(bucket, servers, text, scratch=None, **request):
     """Upload and import SQL text, and wait until all servers have applied it."""
     target = Target(servers[0].address, ROOT, others=tuple(server.address for server in servers[1:]))
     key = upload_file(bucket, [text.encode() if isinstance(text, str) else text], None)
-    result = import_file(StoredFile(bucket, key, None), target, Request(**request))
+    with as_scratch(scratch, bucket) as lent:
+        result = import_file(StoredFile(bucket, key, None), target, Request(**request), lent)
     with target.session() as connection:
         gtids = query(connection, "SELECT @@gtid_executed")[0][0]
     for host in target.others:

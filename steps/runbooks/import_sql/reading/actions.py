@@ -15,8 +15,8 @@ def actions(statements: Iterable[RawStatement], survey: Survey) -> Iterator[Acti
     Raises:
         Refused: The survey has refusals, or the file is not the one that was surveyed.
     """
-    if survey.refusals:
-        raise Refused.because(survey.refusals)
+    if survey.refusals or survey.script:
+        raise Refused.because(survey.refusals or [survey.script])
     interpreter = Interpreter(Survey(survey.options), survey)
     for statement in statements:
         yield from interpreter.read(statement)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import re
 import struct
 import zlib
 from collections.abc import Iterable, Iterator
@@ -120,6 +121,25 @@ def _unzipped(source: _Input) -> Iterator[bytes]:
             raise BadFile("the checksum in the zip archive does not match. Unpack it first, or create it again")
     if source.peek(4) != b"PK\x01\x02":
         raise BadFile(_CUT_OFF)
+    yield from (b"" for _ in source)  # The file's checksum is known only at its end.
+
+
+def _unless_garbled(texts: Iterable[str]) -> Iterator[bytes]:
+    """Yield text as UTF-8. Refuse a dump that PowerShell has decoded with the console's code page."""
+    is_dump = False
+    for text in texts:
+        is_dump = is_dump or "/*!40" in text
+        runs = re.findall(r"[^\0-\x7f]+", text)[:1000] if is_dump else []
+        for page in ("cp437", "cp850", "cp852", "cp866", "cp1250", "cp1251", "cp1252"):
+            garbled = sum(
+                not {"?", "\ufffd"} & set(run.encode(page, "replace").decode(errors="replace")) for run in runs
+            )
+            if 2 * garbled > len(runs) or (runs and re.search(r"_binary '[^']*[^\0-\x7f]", text)):
+                raise BadFile(
+                    "the dump is in UTF-16 and its text is garbled, as by PowerShell's `>`. Dump it again with "
+                    "--result-file=FILE. If the text is correct, save the file as UTF-8"
+                )
+        yield text.encode()
 
 
 def _text(source: _Input) -> Iterator[bytes]:
@@ -130,9 +150,9 @@ def _text(source: _Input) -> Iterator[bytes]:
     if start[257:] == b"ustar" and b"\0" in start[:100]:
         raise BadFile("the file is a tar archive. Unpack it and import the SQL file")
     if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        yield from map(str.encode, codecs.iterdecode(source, "utf-16"))
+        yield from _unless_garbled(codecs.iterdecode(source, "utf-16"))
     elif start[1:4:2] == b"\0\0" or start[0:4:2] == b"\0\0":
-        yield from map(str.encode, codecs.iterdecode(source, "utf-16-le" if start[0] else "utf-16-be"))
+        yield from _unless_garbled(codecs.iterdecode(source, "utf-16-le" if start[0] else "utf-16-be"))
     else:
         if start.startswith(codecs.BOM_UTF8):
             source.take(len(codecs.BOM_UTF8))

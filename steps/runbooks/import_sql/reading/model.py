@@ -14,6 +14,12 @@ DEFAULT_SQL_MODE = (
     "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,"
     "NO_ENGINE_SUBSTITUTION"
 )
+Key = tuple[str, Name]
+
+
+def key_of(kind: str, name: Name) -> Key:
+    """Return a value that is equal for two objects if their names collide."""
+    return ("table", name) if kind in ("table", "view") else (kind, Name(name.schema, name.table.lower()))
 
 
 class BadFile(Refused):
@@ -22,6 +28,10 @@ class BadFile(Refused):
     def __init__(self, reason: str, line: int = 0) -> None:
         self.reason = f"line {line}: {reason}" if line else reason
         super().__init__(f"{self.UNCHANGED}{self.reason}.")
+
+
+class NotPlain(BadFile):
+    """A statement is not one of a plain dump, so the file must run on a scratch server."""
 
 
 class RawStatement(NamedTuple):
@@ -40,7 +50,7 @@ class RawStatement(NamedTuple):
 class Session:
     """The default schema and session variables that the file has set for a statement.
 
-    The file's `foreign_key_checks` and `unique_checks` are ignored. Run all actions with `foreign_key_checks=0`.
+    A plain dump turns off the checks of its foreign keys. Run all actions with `foreign_key_checks=0`.
     """
 
     schema: str = ""
@@ -92,7 +102,7 @@ class Rows(Action):
 
 
 class Alter(Action):
-    """Alters a table or schema that the file created, or adds an index to such a table."""
+    """Alters a schema that the file created."""
 
 
 class Drop(Action):
@@ -110,6 +120,7 @@ class Options:
         definer: The replacement, as (user, host). None removes the clause, so the importing account is the definer.
         server_version: The version that decides which versioned comments are executed, such as 80400.
         fold_case: Whether the server has lower_case_table_names=1.
+        existing: The objects that the server has.
     """
 
     default_schema: str = ""
@@ -118,6 +129,8 @@ class Options:
     definer: tuple[str, str] | None = None
     server_version: int = 90700
     fold_case: bool = False
+    sql_mode: str = DEFAULT_SQL_MODE
+    existing: frozenset[Key] = frozenset()
 
 
 @dataclass
@@ -142,9 +155,11 @@ class Survey:
         enabled_events: The events to enable after the import.
         refusals: Reasons such as "line 7: ...", for `Refused.because`. The file can be imported if there are none.
         row_bytes: The size of the INSERT statements for each table.
-        late_clauses: The ALTER TABLE clauses to fold into each CREATE TABLE, by the number of that statement.
+        late_clauses: Always empty.
         keyless: The numbers of the CREATE TABLE statements that get an invisible primary key.
         qualifiers: The names before a period in views and stored programs, in lowercase. Each could be a schema.
+        script: The line and the reason why the file is not a plain dump, or an empty string.
+        converted: The tables of a plain dump whose engine is changed.
     """
 
     options: Options
@@ -161,6 +176,8 @@ class Survey:
     line: int = 0
     """The line of the statement that is being read."""
     qualifiers: set[str] = field(default_factory=set)
+    script: str = ""
+    converted: set[Name] = field(default_factory=set)
 
     def adapt(self, text: str) -> None:
         self.adaptations.setdefault(text, Note(text, self.line)).count += 1

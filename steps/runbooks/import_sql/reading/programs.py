@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 
 from steps.clients.mysql.connection import quoted
+from steps.clients.mysql.tokens import Cursor
 from steps.runbooks.import_sql.reading.model import BadFile, Options, Survey
 from steps.runbooks.import_sql.reading.text import Text
 
@@ -15,24 +16,30 @@ _CHARACTERISTICS |= {"READS": 3, "MODIFIES": 3, "SQL": 3}
 """The number of tokens in each characteristic of a routine, by its first word."""
 
 
-def adapt_definer(text: Text, options: Options) -> str:
-    """Read the DEFINER clause at the cursor, if any. If it is replaced, return a description of the change."""
-    cursor = text.cursor
-    first = cursor.peek()
+def read_definer(cursor: Cursor) -> tuple[str, ...]:
+    """Read a DEFINER clause, and return its user and host if it has them."""
     if not (cursor.accept("DEFINER") and cursor.accept("=")):
-        return ""
+        return ()
     if cursor.accept("CURRENT_USER"):
         cursor.group()
-        return ""
+        return ()
     user, host = cursor.take().value, "%"
     if cursor.accept("@"):
         host = cursor.take().value
         while cursor.peek().word in (".", "-"):
             host += cursor.take().value + cursor.take().value
-    if options.accounts is not None and (user, host.lower()) not in options.accounts:
+    return user, host.lower()
+
+
+def adapt_definer(text: Text, options: Options) -> str:
+    """Read the DEFINER clause at the cursor, if any. If it is replaced, return a description of the change."""
+    cursor = text.cursor
+    first = cursor.peek()
+    account = read_definer(cursor)
+    if account and options.accounts is not None and account not in options.accounts:
         new = "@".join(map(quoted, options.definer or ()))
         text.replace(first, cursor.peek(-1), new and f"DEFINER={new}")
-        return f"definer {user}@{host} does not exist and is changed to {new or 'the importing account'}"
+        return f"definer {'@'.join(account)} does not exist and is changed to {new or 'the importing account'}"
     return ""
 
 

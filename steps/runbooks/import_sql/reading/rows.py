@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from functools import cache
 
-from steps.runbooks.import_sql.reading.model import MIB, BadFile
+from steps.runbooks.import_sql.reading.model import MIB, NotPlain
 from steps.runbooks.import_sql.reading.text import quoted_pattern
 
 MAX_ROWS_BYTES = 2 * MIB
@@ -18,15 +18,12 @@ INSERT_HEAD = re.compile(
 _LITERAL_BYTES = b"0123456789abcdefABCDEFx.+-,()'NUL_inry"
 """The bytes of numbers, NULL and _binary. They cannot spell SELECT, TABLE or UPDATE."""
 _CONSTANT = re.compile(
-    rb"(?:[\s,()'+*/-]++|(?:0x[0-9a-f]++|0b[01]++|[\d.]++(?:e[+-]?\d++)?|NULL|TRUE|FALSE|DEFAULT|[bnx](?=')"
-    rb"|_(?:binary|utf8\w*+|latin1)|DATE|TIME|TIMESTAMP)(?![\w$.\x80-\xff]|\s*\()"
-    rb"|CURRENT_(?:TIMESTAMP|DATE|TIME)(?![\w$.\x80-\xff])"
-    rb"|(?:NOW|CURDATE|UUID|UUID_TO_BIN|UNHEX|FROM_BASE64|CONCAT|POINT|ST_GeomFromText|ST_GeomFromWKB"
-    rb"|JSON_OBJECT|JSON_ARRAY|STR_TO_DATE)(?=\())*+",
+    rb"(?:[\s,()'+-]++|(?:0x[0-9a-f]++|0b[01]++|[\d.]++(?:e[+-]?\d++)?|NULL|TRUE|FALSE|DEFAULT|[bnx](?=')"
+    rb"|_binary)(?![\w$.\x80-\xff]|\s*\())*+",
     re.IGNORECASE,
 )
-"""Values whose strings were replaced by one quote. Only built-in functions that read no table are allowed."""
-ONLY_VALUES = "Only INSERT ... VALUES with constant values is imported. Load the file into a server and dump that"
+"""Literals whose strings were replaced by one quote."""
+ONLY_VALUES = "the statement is not a list of rows with literal values"
 
 
 def has_only_literals(rows: bytes) -> bool:
@@ -62,13 +59,13 @@ def batches(sql: bytes, start: int, quoting: int) -> list[tuple[int, int]]:
     position = start
     while position < len(sql):
         if not (found := row.match(sql, position)):
-            raise BadFile(f"the statement has something other than a list of rows. {ONLY_VALUES}")
+            raise NotPlain(ONLY_VALUES)
         position = found.end()
         if position - start >= MAX_ROWS_BYTES or position == len(sql):
             outside = string.sub(b"'", sql[start : found.end(1)])
             # A quoted name before a parenthesis is a call of a stored function.
             if not _CONSTANT.fullmatch(outside) or re.search(rb"'\s*\(", outside):
-                raise BadFile(f"a value uses a function, a variable or a query. {ONLY_VALUES}")
+                raise NotPlain(ONLY_VALUES)
             ranges.append((start, found.end(1)))
             start = position
     return ranges

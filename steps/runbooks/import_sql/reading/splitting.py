@@ -16,19 +16,22 @@ MAX_STATEMENT_BYTES = 24 * MIB
 _LOOKAHEAD = 2 * MIB
 _COMMENT = re.compile(rb"\s++|%b(?=\n)|%b" % (LINE_COMMENT, BLOCK_COMMENT), re.DOTALL)
 _COMMAND = re.compile(
-    rb"""delimiter[ \t]+(?P<quote>['"`]?)(?P<delimiter>[^\s\\]+)(?P=quote)[^\n]*+(?=\n)"""
-    rb"|(?P<use>use[ \t]+(?:`[^`\n]+`|[\w$]+))(?=[ \t\r]*\n)"
-    rb"|(?:\\|(?:source|system|delimiter|connect|charset|tee|notee|pager|prompt|edit|exit|quit)\b)[^\n]*+(?=\n)",
+    rb"""(?:delimiter|\\d)[ \t]+(?P<quote>['"`]?)(?P<delimiter>[^\s\\]+)(?P=quote)[^\n]*+(?=\n)"""
+    rb"|(?P<ignored>\\[gw-]|(?:warnings|nowarning|notee|nopager)\b|(?:exit|quit|\\q)(?=[;\s]*\Z))"
+    rb"|(?:charset|(?-i:\\C))[ \t]+(?P<charset>\w+)"
+    rb"|(?:\\|(?:source|system|delimiter|connect|tee|pager|prompt|edit|exit|quit)\b)[^\n]*+(?=\n)",
     re.IGNORECASE,
 )
+_USE = rb"(?i)(?:use|\\u)[ \t]+(?:`([^`\n]+)`|([^\s`'\";]+?))(?=[ \t\r]*(?:\n|%b))"
+_MESSAGE = re.compile(rb"(?:\S*(?:mysqldump|mariadb-dump|mysqlpump)(?:\.exe)?|Warning|Enter password): ")
 _LINE_END = re.compile(rb";\r?\n")
 _SET = re.compile(rb"(?:/\*!\d*\s*)?SET\b", re.IGNORECASE)
 _TRAILERS = [
     (re.compile(header, re.IGNORECASE), re.compile(trailer, re.IGNORECASE), name)
     for header, trailer, name in (
-        (rb"-- (MySQL|MariaDB) dump \d", rb"-- Dump completed", "the comment '-- Dump completed'"),
+        (rb"-- (MySQL|MariaDB) dump 10\.(1[1-9]|[2-9]\d)", rb"-- Dump completed", "the comment '-- Dump completed'"),
         (rb"-- Dump created by MySQL pump", rb"-- Dump end time", "the comment '-- Dump end time'"),
-        (rb"START TRANSACTION|BEGIN$", rb"COMMIT", "COMMIT"),
+        (rb"START TRANSACTION|BEGIN$", rb"COMMIT|ROLLBACK", "COMMIT"),
         (
             rb"/\*!40101 SET @OLD_COLLATION_CONNECTION=",
             rb"/\*!40101 SET COLLATION_CONNECTION=@OLD",
@@ -48,7 +51,7 @@ def _body(delimiter: bytes, quoting: int) -> re.Pattern[bytes]:
     return re.compile(rb"(?:%b|%b|(?!%b)(?:%b))*+" % parts, re.DOTALL)
 
 
-def split(chunks: Iterable[bytes], whole_file: bool = True) -> Iterator[RawStatement]:
+def split(chunks: Iterable[bytes], whole_file: bool = True, sql_mode: str = Options.sql_mode) -> Iterator[RawStatement]:
     """Yield the statements and the client commands other than DELIMITER.
 
     Args:
@@ -57,7 +60,7 @@ def split(chunks: Iterable[bytes], whole_file: bool = True) -> Iterator[RawState
     Raises:
         BadFile: A statement is too large, or the file is cut off.
     """
-    splitter = _Splitter(chunks)
+    splitter = _Splitter(chunks, sql_mode)
     yield from splitter.statements()
     if whole_file and splitter.missing:
         name, line = splitter.missing.popitem()
@@ -69,14 +72,14 @@ def split(chunks: Iterable[bytes], whole_file: bool = True) -> Iterator[RawState
 
 
 class _Splitter:
-    def __init__(self, chunks: Iterable[bytes]) -> None:
+    def __init__(self, chunks: Iterable[bytes], sql_mode: str) -> None:
         self.chunks = iter(chunks)
         self.buffer = b""
         self.at = 0
         self.line = 1
         self.ended = False
         self.delimiter = b";"
-        self.variables = Variables(Survey(Options()))
+        self.variables = Variables(Survey(Options(sql_mode=sql_mode)))
         self.missing: dict[str, int] = {}
         """The trailers that must still follow, each with the line of its header."""
         self.scan_until = 0
@@ -111,7 +114,7 @@ class _Splitter:
         text = self.buffer[self.at : end]
         self.at = end + skipped
         self.line += text.count(b"\n")
-        return text
+        return text.replace(b"\r\n", b"\n") if b"\r" in text else text
 
     def _literal_insert(self) -> RawStatement | None:
         """Read an INSERT as dump tools write it. This is several times as fast as `_statement`."""
@@ -126,18 +129,27 @@ class _Splitter:
         return None
 
     def _command(self) -> RawStatement | None:
+        if _MESSAGE.match(self.buffer, self.at):
+            raise BadFile("this is a message of the dump tool. Delete it, or dump again if it is an error", self.line)
+        if use := re.compile(_USE % re.escape(self.delimiter)).match(self.buffer, self.at):
+            self._take(use.end())
+            return RawStatement(self.line, b"USE `%b`" % (use[1] or use[2]))
         if not (found := _COMMAND.match(self.buffer, self.at)):
             return None
         self._check_line_end(found[0])
         text = self._take(found.end()).rstrip()
         self.delimiter = found["delimiter"] or self.delimiter
-        return RawStatement(self.line, b"" if found["delimiter"] else text, not found["use"])
+        if found["charset"]:
+            return RawStatement(self.line, b"SET NAMES " + found["charset"])
+        return RawStatement(self.line, b"" if found["delimiter"] or found["ignored"] else text, client_command=True)
 
     def _statement(self) -> RawStatement:
         """Read a statement. If the buffer ends first, read more and return an empty statement."""
         found = _body(self.delimiter, self.variables.session.quoting).match(self.buffer, self.at)
         end = found.end() if found else self.at
-        complete = self.buffer.startswith(self.delimiter, end)
+        delimited = self.buffer.startswith(self.delimiter, end)
+        is_last = self.ended and end == len(self.buffer) and not self.missing.keys() - {"COMMIT"}
+        complete = delimited or is_last or self.buffer.startswith((b"\\g", b"\\G"), end)
         if (end if complete else len(self.buffer)) - self.at > MAX_STATEMENT_BYTES:
             raise BadFile(
                 f"the statement is larger than {MAX_STATEMENT_BYTES // MIB} MiB, or a quote is not closed. "
@@ -145,7 +157,7 @@ class _Splitter:
                 self.line,
             )
         if complete:
-            statement = RawStatement(self.line, self._take(end, len(self.delimiter)))
+            statement = RawStatement(self.line, self._take(end, len(self.delimiter) if delimited else 0))
             self._track(statement.sql)
             if len(statement.sql) > _LOOKAHEAD:
                 self._read()  # This frees the large buffer.
@@ -153,7 +165,7 @@ class _Splitter:
                 with suppress(BadFile):  # The survey reports it.
                     session = self.variables.session
                     sql = resolved(statement.sql, session.quoting, Options.server_version)
-                    self.variables.assign(Text.decode(sql, session))
+                    self.variables.follow(Text.decode(sql, session))
             return statement
         if self.buffer.startswith(b"\\", end) and (line_end := self.buffer.find(b"\n", end)) >= 0:
             self._take(end)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from steps.runbooks.import_sql.reading.interpreter import Interpreter
-from steps.runbooks.import_sql.reading.model import BadFile, Options, RawStatement, Survey
+from steps.runbooks.import_sql.reading.model import BadFile, Key, NotPlain, Options, RawStatement, Survey
 
 MAX_REFUSALS = 10
 """The pass ends after this many refusals, because later ones are often caused by earlier ones.
@@ -22,16 +22,21 @@ def survey(
     definer: tuple[str, str] | None = None,
     server_version: int = Options.server_version,
     fold_case: bool = False,
+    sql_mode: str = Options.sql_mode,
+    existing: frozenset[Key] = frozenset(),
 ) -> Survey:
     """Check every statement. Faults of the file are returned in `refusals`. `Options` describes the arguments."""
     known = None if accounts is None else frozenset(accounts)
-    result = Survey(Options(default_schema, invisible_key, known, definer, server_version, fold_case))
+    options = Options(default_schema, invisible_key, known, definer, server_version, fold_case, sql_mode, existing)
+    result = Survey(options)
     interpreter = Interpreter(result)
     causes: list[str] = []
     try:
         for statement in statements:
             try:
                 interpreter.read(statement)
+            except NotPlain:
+                raise
             except BadFile as error:
                 if (cause := error.reason.partition(": ")[2]) not in causes:
                     result.refusals.append(error.reason)
@@ -39,6 +44,8 @@ def survey(
             if len(causes) >= MAX_REFUSALS:
                 return result
         interpreter.finish()
+    except NotPlain as error:
+        return Survey(options, refusals=result.refusals, script=error.reason)
     except BadFile as error:
         result.refusals.append(error.reason)
     if not result.refusals and not result.schemas:

@@ -1,4 +1,4 @@
-"""Checks and adapts CREATE TABLE and ALTER TABLE statements."""
+"""Checks and adapts CREATE TABLE statements."""
 
 from __future__ import annotations
 
@@ -9,18 +9,17 @@ from steps.backups.binlogs.statements.definition import Definition, create_defin
 from steps.backups.binlogs.statements.statement import parse
 from steps.backups.loading.adapt import uuid_key
 from steps.clients.mysql.tokens import ANSI_QUOTES, Cursor, Name
-from steps.runbooks.import_sql.reading.model import BadFile, Survey
+from steps.runbooks.import_sql.reading.model import BadFile, NotPlain, Survey
 from steps.runbooks.import_sql.reading.text import Text
 
-_CONVERTED_ENGINES = ("MYISAM", "ARIA", "MEMORY", "HEAP", "ARCHIVE", "CSV", "TOKUDB", "ROCKSDB")
+CONVERTED_ENGINES = ("MYISAM", "ARIA", "MEMORY", "HEAP", "ARCHIVE", "CSV", "TOKUDB", "ROCKSDB")
 _REMOVED_OPTIONS = ("PAGE_CHECKSUM", "TRANSACTIONAL", "PAGE_COMPRESSED", "PAGE_COMPRESSION_LEVEL", "TABLESPACE")
 _KEYS = ("PRIMARY", "UNIQUE", "KEY", "INDEX", "FULLTEXT", "SPATIAL")
 _NOT_A_COLUMN = (*_KEYS, "CONSTRAINT", "FOREIGN", "CHECK")
 _MARIADB_TYPES = ("UUID", "INET4", "INET6")
 _CURRENT_TIME = ("CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP")
 _UCA1400 = re.compile(r"(?:(\w+?)_)?uca1400\w*_(a[is])_(c[is])", re.IGNORECASE)
-NEXT_VALUE = re.compile(r"AUTO_INCREMENT\b[\s=]*\d+", re.IGNORECASE)
-_COUNTER_KEY = "`my_row_id` bigint unsigned NOT NULL AUTO_INCREMENT INVISIBLE PRIMARY KEY, "
+COUNTER_KEY = "`my_row_id` bigint unsigned NOT NULL AUTO_INCREMENT INVISIBLE PRIMARY KEY"
 
 
 def supported_collation(name: str, survey: Survey) -> str:
@@ -52,7 +51,7 @@ def adapt_create(text: Text, survey: Survey) -> None:
     columns = body.group()
     copies = "SELECT" in text.words or text.words.count("TABLE") > 1 or ("VALUES", "ROW") in pairs
     if copies or not columns or columns.peek().word == "LIKE":
-        raise BadFile("CREATE TABLE copies from a table or a query. Write the columns and the rows instead")
+        raise NotPlain("CREATE TABLE copies from a table or a query")
     if pairs & {("SYSTEM", "VERSIONING"), ("PERIOD", "FOR"), ("NEXTVAL", "(")}:
         raise BadFile("MySQL does not have sequences, periods or system versioning. Remove them from the table")
     for column in columns.split():
@@ -73,17 +72,6 @@ def adapt_constraint_names(text: Text, table: Name, owners: dict[tuple[str, ...]
             if owners.setdefault((table.schema, kind, name.value.lower()), table) != table:
                 text.replace(name, name)
                 survey.adapt(f"repeated constraint name {name.value} replaced by a generated name")
-
-
-def adapt_alter(text: Text, survey: Survey) -> None:
-    """Adapt an ALTER TABLE statement whose cursor is after the name."""
-    for word, following in pairwise([*text.words, ""]):
-        renames = word == "RENAME" and following not in ("COLUMN", "INDEX", "KEY")
-        if renames or word == "TABLESPACE" or text.words.count("TABLE") > 1:
-            raise BadFile("ALTER TABLE renames the table or moves its data. Create the table in its final form")
-    for clause in text.cursor.rest().split():
-        if clause.peek().word not in ("ADD", "MODIFY", "CHANGE", "DROP", "ALTER", "RENAME"):
-            _adapt_options(text, clause, survey)
 
 
 def _adapt_column(text: Text, column: Cursor, survey: Survey) -> None:
@@ -117,8 +105,9 @@ def _adapt_options(text: Text, options: Cursor, survey: Survey) -> None:
         options.accept("=")
         last = options.take()
         value = last.value.upper()
-        if option == "ENGINE" and value in _CONVERTED_ENGINES:
-            text.replace(last, last, "InnoDB")
+        if option == "ENGINE" and value in CONVERTED_ENGINES:
+            # While a script runs, the table must still ignore foreign keys.
+            text.replace(last, last, "MyISAM" if survey.script else "InnoDB")
             survey.adapt(f"engine {last.value} changed to InnoDB")
         elif option == "ENGINE" and value != "INNODB":
             raise BadFile(f"a group cannot replicate the engine {last.value}. Use InnoDB, or remove the table")
@@ -127,59 +116,9 @@ def _adapt_options(text: Text, options: Cursor, survey: Survey) -> None:
             survey.adapt(f"table option {option} removed")
 
 
-def late_clauses(text: Text) -> list[str]:
-    """Return the clauses of an ALTER TABLE statement if it only adds keys and AUTO_INCREMENT, as phpMyAdmin's do."""
-    clauses = []
-    for clause in text.cursor.rest().split():
-        words = [token.word for token in clause.tokens] + [""] * 4
-        adds_key = words[0] == "ADD" and (words[1] in _KEYS or (words[1] == "CONSTRAINT" and words[3] in _KEYS))
-        adds_counter = words[0] == "MODIFY" and "AUTO_INCREMENT" in words
-        if (
-            not (adds_key or adds_counter or NEXT_VALUE.fullmatch(text.of(clause)))
-            or "FIRST" in words
-            or "AFTER" in words
-        ):
-            return []
-        clauses.append(text.of(clause))
-    return clauses
-
-
-def with_clauses(create: Text, clauses: list[str]) -> Text:
-    """Return a CREATE TABLE statement that includes the result of `late_clauses`."""
-    text = _after_name(create.sql, create)
-    body = text.cursor.rest()
-    items = list(body.group().split())
-    columns = {item.peek().value.lower(): item for item in items if item.peek().word not in _NOT_A_COLUMN}
-    end = body.peek(-1)
-    changed: dict[str, str] = {}
-    keys = counter = ""
-    for sql in clauses:
-        clause = Text(sql, create.session).cursor
-        verb = clause.take().word
-        clause.accept("COLUMN")
-        if verb == "ADD":
-            keys += ",\n  " + sql[clause.peek().start :]
-        elif verb == "AUTO_INCREMENT":
-            counter = " " + sql
-        else:
-            changed[clause.peek().value.lower()] = sql[clause.peek().start :]
-    for name, sql in changed.items():
-        if name not in columns:
-            raise BadFile(f"ALTER TABLE modifies the unknown column {name}. Correct the statement")
-        text.replace(columns[name].tokens[0], columns[name].tokens[-1], sql)
-    text.replace(end, end, f"{keys}){counter}")
-    return _after_name(str(text), create)
-
-
-def _after_name(sql: str, original: Text) -> Text:
-    text = Text(sql, original.session, original.cursor.fold_case)
-    text.cursor.at = original.cursor.at
-    return text
-
-
 def definition(create: Text) -> Definition:
     if not (found := create_definition(parse(create.sql, "schema", create.session.quoting))):
-        raise BadFile("the columns and keys of the table cannot be read. Correct the statement")
+        raise NotPlain("the table is not defined as in a dump")
     return found
 
 
@@ -192,10 +131,4 @@ def visible_columns(create: Text) -> list[str]:
 def add_invisible_key(create: Text) -> None:
     """Add the key that MySQL would generate, or one with a UUID if the table already has an AUTO_INCREMENT column."""
     found = definition(create)
-    create.insert(create.cursor.peek().end, uuid_key(found) if found.counter else _COUNTER_KEY)
-
-
-def only_adds_counter(before: Text, after: Text) -> bool:
-    """Return whether the AUTO_INCREMENT column of `after` has the same type in `before`, and is NOT NULL there."""
-    pairs = zip(definition(before).columns, definition(after).columns, strict=True)
-    return all(not old.nullable and old.storage == new.storage for old, new in pairs if new.auto_increment)
+    create.insert(create.cursor.peek().end, uuid_key(found) if found.counter else f"{COUNTER_KEY}, ")

@@ -1,4 +1,4 @@
-"""Evaluates the SET statements of a file. None of them is sent to the server as it was written."""
+"""Evaluates the SET statements of a plain dump. Those of a script are followed only to read its text."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ import re
 from dataclasses import replace
 
 from steps.clients.mysql.tokens import Cursor
-from steps.runbooks.import_sql.reading.model import DEFAULT_SQL_MODE, BadFile, Session, Survey
+from steps.runbooks.import_sql.reading.model import DEFAULT_SQL_MODE, BadFile, NotPlain, Session, Survey
 from steps.runbooks.import_sql.reading.tables import supported_collation
 from steps.runbooks.import_sql.reading.text import CODECS, Text
 
 _TRACKED = ("character_set_client", "collation_connection", "sql_mode", "time_zone")
-_IRRELEVANT = ("character_set_results", "foreign_key_checks", "unique_checks", "sql_notes", "autocommit")
+_IRRELEVANT = ("character_set_results", "unique_checks", "sql_notes")
 _GLOBAL = ("GLOBAL", "PERSIST", "PERSIST_ONLY")
 _SCOPES = (*_GLOBAL, "SESSION", "LOCAL")
 _MODES = (
@@ -27,9 +27,23 @@ class Variables:
 
     def __init__(self, survey: Survey) -> None:
         self.survey = survey
-        self.session = Session()
-        self.engine = "InnoDB"
-        self._saved: dict[str, str | None] = {}
+        self.session = self._initial = Session(sql_mode=survey.options.sql_mode)
+        self._saved: dict[str, str | None] = {"foreign_key_checks": "1", "autocommit": "1"}
+
+    def is_set(self, name: str, value: str) -> bool:
+        return self._saved[name] == value
+
+    def follow(self, text: Text) -> None:
+        """Follow the character set and the quoting rules through a SET statement that may have expressions."""
+        for part in Cursor(text.tokens[1:]).split():
+            sql = text.of(part)
+            try:
+                self.assign(Text(sql, text.session))
+            except NotPlain:
+                if _variable(part) == "sql_mode":
+                    old, named = set(self.session.sql_mode.split(",")), set(re.findall(r"\w+", sql.upper()))
+                    modes = old - named if "REPLACE" in named else old | named.intersection(_MODES)
+                    self.session = replace(self.session, sql_mode=",".join(sorted(modes)))
 
     def assign(self, text: Text) -> None:
         cursor = text.cursor
@@ -50,41 +64,38 @@ class Variables:
             value = self._value(part, name)
             if name == "@saved_cs_client" and not self._saved.keys() & {name, "@old_sql_mode"}:
                 self._assume_dump_header()
-            if name == "default_storage_engine":
-                self.engine = value or "InnoDB"
-            if name.startswith("@"):
+            if name.startswith("@") or name in self._saved:
                 self._saved[name] = value
             elif name in _TRACKED:
                 self._set(name, value)
-            elif "gtid" in name or name == "sql_log_bin":
-                self.survey.skip("GTIDs" if "gtid" in name else "binary logging")
+            elif reason := _skipped(name):
+                self.survey.skip(reason)
             elif name not in _IRRELEVANT:
-                self.survey.skip(f"SET {name}")
+                raise NotPlain(f"a dump does not set {name}")
         return None
 
     def _assume_dump_header(self) -> None:
         """Apply the settings that `mysqldump --compact` omits. Without them, an AUTO_INCREMENT value of 0 is lost."""
-        if (self.session.sql_mode, self.session.time_zone) == (DEFAULT_SQL_MODE, ""):
+        if (self.session.sql_mode, self.session.time_zone) == (self._initial.sql_mode, ""):
+            self._saved["foreign_key_checks"] = "0"
             self.session = replace(self.session, sql_mode="NO_AUTO_VALUE_ON_ZERO", time_zone="+00:00")
             self.survey.adapt("dump without a header read with mysqldump's SQL mode and the time zone UTC")
 
     def _value(self, part: Cursor, name: str) -> str | None:
         """Return the value of an expression, or None if it is not known."""
-        if part.accept("IFNULL"):
-            part = next(part.group().split(), part)
         if any(token.word == "(" for token in part.rest().tokens):
-            raise BadFile("SET uses a function or a query. Write the value itself, or remove the statement")
+            raise NotPlain("SET uses a function or a query")
         value: str | None
         if part.peek().word == "@":
             source = _variable(part)
             value = getattr(self.session, source) if source in _TRACKED else self._saved.get(source)
         else:
-            value = getattr(Session(), name, None) if part.accept("DEFAULT") else part.take().value
+            value = getattr(self._initial, name, None) if part.accept("DEFAULT") else part.take().value
         return None if part else value
 
     def _set(self, name: str, value: str | None) -> None:
-        if value is None or not re.fullmatch(r"[\w,:/+ -]*", value, re.ASCII):
-            raise BadFile(f"the value for {name} is not known. Write the value itself, or remove the statement")
+        if value is None or not re.fullmatch(r"[\w,:/+ -]*", value, re.ASCII) or value.isdigit():
+            raise NotPlain(f"the value for {name} is not a literal")
         if name == "sql_mode":
             modes = [mode.strip() for mode in value.upper().split(",")]
             for mode in modes:
@@ -98,6 +109,24 @@ class Variables:
         elif name == "character_set_client" and (value := value.lower()) not in CODECS:
             raise BadFile(f"the character set {value} is not supported. Dump with --default-character-set=utf8mb4")
         self.session = replace(self.session, **{name: value})
+
+
+def without_server_settings(text: Text, survey: Survey) -> str:
+    """Return a SET statement without the variables that are never imported. It is empty if no others remain."""
+    kept, scope = [], ""
+    for part in Cursor(text.tokens[1:]).split():
+        scope = part.accept(*_SCOPES) or scope
+        if reason := _skipped(_variable(part, scope)):
+            survey.skip(reason)
+        else:
+            kept.append(text.of(part))
+    return f"SET {', '.join(kept)}" if kept else ""
+
+
+def _skipped(name: str) -> str:
+    if name.startswith(("gtid", "GLOBAL gtid")) or name == "sql_log_bin":
+        return "GTIDs" if "gtid" in name else "binary logging"
+    return f"SET {name}" if name.startswith(_GLOBAL) or name == "sql_require_primary_key" else ""
 
 
 def _variable(cursor: Cursor, scope: str = "") -> str:

@@ -1,13 +1,18 @@
-"""Compares the import of scripts with the result of the `mysql` client on a plain server."""
-
-import re
+"""Tests of scripts: their order, their adaptations, existing objects and the isolation of the scratch server."""
 
 import pytest
 
+from steps.backups.swap import replace as swap
 from steps.core.errors import Refused, StepError
+from steps.runbooks.import_sql.script.needs import Needs
+from steps.runbooks.import_sql.script.session import ScriptSession
 from tests.help.backups.binlogs import sql
+from tests.help.killing import Killed
 from tests.help.mysql.group import as_new
-from tests.help.runbooks.import_sql import contents, import_text, run_client
+from tests.help.runbooks.import_comparison import compare as compare  # Imported as a pytest fixture.
+from tests.help.runbooks.import_comparison import describe
+from tests.help.runbooks.import_sql import import_text, run_client
+from tests.help.runbooks.replace import die
 
 COUNTED = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n INT);"
 KEYLESS = "CREATE TABLE t (id INT NOT NULL, n INT);"
@@ -17,7 +22,6 @@ PARENT = "CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p VALUES (1);"
 CHILD = "CREATE TABLE t (id INT PRIMARY KEY, n INT)"
 FOREIGN = "FOREIGN KEY (n) REFERENCES p (id) ON DELETE CASCADE"
 ADD_COUNTER = "ALTER TABLE t MODIFY id INT NOT NULL AUTO_INCREMENT"
-ADDED_KEY = re.compile(r"^  .*`my_row_key`.*\n", re.MULTILINE)
 
 
 @pytest.fixture(autouse=True)
@@ -27,27 +31,8 @@ def empty_servers(server, standalone):
 
 
 @pytest.fixture
-def compare(server, standalone, bucket):
-    """Loads a script both ways, runs `afterwards` on both servers, and compares definitions, counters and rows."""
-
-    def read(host):
-        found = contents(host, "shop")
-        for name in ("p", "t"):
-            definition, rows = found.get(name, ("", []))
-            found[name] = ADDED_KEY.sub("", definition).replace("=MyISAM", "=InnoDB"), sorted(rows, key=repr)
-        return found
-
-    def run(text, afterwards="", **request):
-        run_client(
-            "mysql", standalone.address, input=f"CREATE DATABASE shop; USE shop; SET NAMES utf8mb4; {text}".encode()
-        )
-        result = import_text(bucket, [server], text, schema="shop", **request)
-        for each in (standalone, server):
-            run_client("mysql", each.address, "shop", input=afterwards.encode())
-        assert read(server.address) == read(standalone.address)
-        return result
-
-    return run
+def load(server, standalone, bucket):
+    return lambda text, **request: import_text(bucket, [server], text, standalone, **{"schema": "shop", **request})
 
 
 @pytest.mark.parametrize(
@@ -73,10 +58,10 @@ def test_later_alter_table_does_not_change_earlier_rows(compare, text):
 
 
 @pytest.mark.parametrize("verb", ["REPLACE", "INSERT IGNORE"])
-def test_later_key_does_not_discard_duplicates(server, bucket, verb):
+def test_later_key_does_not_discard_duplicates(server, load, verb):
     text = f"{KEYLESS} {verb} INTO t VALUES (1, 1), (1, 2); ALTER TABLE t ADD PRIMARY KEY (id);"
     with pytest.raises(StepError, match="Duplicate entry"):
-        import_text(bucket, [server], text, schema="shop")
+        load(text)
     assert not sql(server, "SHOW DATABASES LIKE 'shop'")
 
 
@@ -90,7 +75,7 @@ def test_later_key_does_not_discard_duplicates(server, bucket, verb):
     ],
 )
 def test_invisible_key_allows_inserts_without_a_column_list(compare, text):
-    compare(text, "INSERT INTO t VALUES (NULL, 8); REPLACE INTO t VALUES (NULL, 9);", invisible_key=True)
+    compare(text, "", "INSERT INTO t VALUES (NULL, 8); REPLACE INTO t VALUES (NULL, 9);", invisible_key=True)
 
 
 @pytest.mark.parametrize(
@@ -107,39 +92,24 @@ def test_invisible_key_allows_inserts_without_a_column_list(compare, text):
     ],
 )
 def test_foreign_key_that_the_engine_ignores_is_not_created(compare, server, text):
-    compare(f"{PARENT} {text} INSERT INTO t VALUES (1, 1), (2, 0);", "DELETE FROM p;")
+    compare(f"{PARENT} {text} INSERT INTO t VALUES (1, 1), (2, 0);", afterwards="DELETE FROM p;")
     assert len(sql(server, "TABLE shop.t")) == 2
 
 
 def test_foreign_key_of_a_table_that_became_innodb_is_kept(compare, server):
     text = f"{PARENT} {CHILD} ENGINE = MyISAM; ALTER TABLE t ENGINE = InnoDB; ALTER TABLE t ADD {FOREIGN};"
-    compare(f"{text} INSERT INTO t VALUES (1, 1);", "DELETE FROM p;")
+    compare(f"{text} INSERT INTO t VALUES (1, 1);", afterwards="DELETE FROM p;")
     assert not sql(server, "TABLE shop.t")
 
 
 LATE_COUNTER = f"{KEYLESS} INSERT INTO t VALUES (7, 1), (0, 2); {ADD_COUNTER} PRIMARY KEY;"
 ALTERED = f"{NOT_UNIQUE} ALTER TABLE t ADD m INT; REPLACE INTO t VALUES (1, 1, 1), (1, 2, 2);"
 LATE_FOREIGN = f"{PARENT} {CHILD} ENGINE = MyISAM; ALTER TABLE t ADD {FOREIGN};"
-MYISAM_PARENT = f"SET foreign_key_checks = 0; {CHILD[:-1]}, {FOREIGN}); CREATE TABLE p (id INT KEY) ENGINE = MyISAM;"
 
 
-@pytest.mark.parametrize(
-    ("text", "advice", "corrected"),
-    [
-        (LATE_COUNTER, "Define AUTO_INCREMENT in CREATE TABLE", f"{COUNTED} INSERT INTO t VALUES (7, 1), (0, 2);"),
-        (ALTERED, "List the columns", ALTERED.replace("t VALUES", "t (id, `ñ n`, m) VALUES")),
-        (LATE_FOREIGN, "Remove the foreign key", f"{PARENT} {CHILD} ENGINE = MyISAM;"),
-        (LATE_FOREIGN, "use InnoDB for shop.t", LATE_FOREIGN.replace("MyISAM", "InnoDB")),
-        (f"{PARENT} {CHILD[:-1]}, {FOREIGN}); ALTER TABLE t ENGINE = MyISAM;", "Remove the", f"{PARENT} {CHILD};"),
-        (MYISAM_PARENT, "use InnoDB for shop.p", MYISAM_PARENT.replace("MyISAM", "InnoDB")),
-    ],
-)
-def test_script_that_would_get_another_meaning_is_refused(compare, server, bucket, text, advice, corrected):
-    before = sql(server, "SELECT @@gtid_executed")
-    with pytest.raises(Refused, match=f"line 1: .*{advice}"):
-        import_text(bucket, [server], text, schema="shop", invisible_key=True)
-    assert sql(server, "SELECT @@gtid_executed") == before
-    compare(corrected, invisible_key=True)
+@pytest.mark.parametrize("text", [LATE_COUNTER, ALTERED, LATE_FOREIGN])
+def test_adaptation_does_not_change_the_meaning(compare, text):
+    compare(text, invisible_key=True)
 
 
 @pytest.mark.parametrize(
@@ -174,3 +144,125 @@ def test_advice_for_a_file_that_names_another_schema_works(compare, server, buck
     event = "CREATE EVENT e ON SCHEDULE AT '2037-01-01' DO DELETE FROM live.t;"
     import_text(bucket, [server], f"USE shop; {event}")
     import_text(bucket, [server], event.replace("live.", ""), schema="shop", replace=True)
+
+
+EXISTING = f"""{PARENT} {COUNTED[:-2]}, {FOREIGN}) AUTO_INCREMENT = 50; CREATE TABLE log (id INT AUTO_INCREMENT KEY);
+    CREATE DEFINER = root@localhost TRIGGER g AFTER INSERT ON t FOR EACH ROW INSERT INTO log VALUES ();
+    INSERT INTO t (n) VALUES (1); CREATE VIEW v AS TABLE t; CREATE VIEW a AS TABLE v;
+    CREATE PROCEDURE clean() DELETE FROM p; CREATE TABLE other (id INT KEY); INSERT INTO other VALUES (3);"""
+APPEND = "INSERT INTO t (n) VALUES (1);"
+
+
+def soak(*values):
+    return [pytest.param(value, marks=pytest.mark.soak) for value in values]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        APPEND,
+        *soak(
+            "CREATE TABLE c (UNIQUE (id)) TABLE a;", "TABLE t;", f"CREATE TABLE IF NOT EXISTS t (n INT KEY); {APPEND}"
+        ),
+    ],
+)
+def test_script_reads_and_extends_existing_tables(compare, text):
+    assert "shop.other" not in compare(text, EXISTING).needs.names
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "CALL clean();",
+        *soak(
+            "RENAME TABLE other TO moved;",
+            "DROP TABLE IF EXISTS other;",
+            "DROP TRIGGER IF EXISTS g; DROP VIEW a; DROP PROCEDURE clean;",
+            "ALTER TABLE t DROP FOREIGN KEY t_ibfk_1, DROP n;",
+            "SET @s = CONCAT('UPDATE ot', 'her SET id = 4'); PREPARE s FROM @s; EXECUTE s;",
+        ),
+    ],
+)
+def test_existing_rows_and_objects_change_only_with_replace(compare, load, server, text):
+    existing = EXISTING.partition("CREATE VIEW")[0] if "ALTER" in text else EXISTING
+    run_client("mysql", server.address, input=f"CREATE DATABASE shop; USE shop; {existing}".encode())
+    before = describe(server)
+    with pytest.raises(Refused, match="--replace"):
+        load(text)
+    assert describe(server) == before
+    compare(text, existing, replace=True)
+
+
+@pytest.mark.parametrize(("owner", "function", "table"), [(swap, "_stage", "t"), (ScriptSession, "run", "p")])
+def test_write_during_the_import_refuses_the_swap(load, server, monkeypatch, owner, function, table):
+    load(f"{PARENT} {CHILD};")
+    original = getattr(owner, function)
+
+    def write_afterwards(*arguments):
+        original(*arguments)
+        sql(server, f"INSERT INTO shop.{table} (id) VALUES (7)")
+
+    monkeypatch.setattr(owner, function, write_afterwards)
+    with pytest.raises(Refused, match=f"shop.{table} changed on the cluster"):
+        load("INSERT INTO t SELECT id, id FROM p;")
+    assert sql(server, "SELECT id FROM shop.t") == [(7,)] * (table == "t")
+
+
+def test_table_that_was_not_copied_is_never_replaced(load, server, monkeypatch):
+    load(PARENT)
+    use = Needs.use
+    monkeypatch.setattr(Needs, "use", lambda self, _text: use(self, "shop"))
+    with pytest.raises(Refused, match="not copied"):
+        load("CREATE TABLE IF NOT EXISTS p (id INT KEY);", replace=True)
+    assert sql(server, "TABLE shop.p") == [(1,)]
+
+
+def test_retry_after_the_swap_does_not_add_the_rows_again(load, server, monkeypatch):
+    load(COUNTED)
+    with monkeypatch.context() as patch, pytest.raises(Killed):
+        patch.setattr(swap, "_finish", lambda *_: die())
+        load(APPEND)
+    load(APPEND)
+    assert sql(server, "TABLE shop.t") == [(1, 1)]
+
+
+def test_schema_option_refuses_a_script_that_writes_to_another_schema(load, server):
+    load(PARENT, schema="live")
+    with pytest.raises(Refused, match="could change live"):
+        load(f"{COUNTED} DELETE FROM live.p;", replace=True)
+    assert sql(server, "TABLE live.p") == [(1,)]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "SELECT 1 INTO OUTFILE 'rows.txt';",
+        "LOAD DATA LOCAL INFILE 'rows.txt' INTO TABLE t;",
+        "INSERT INTO t (n) SELECT COUNT(*) FROM mysql.user;",
+        "PREPARE s FROM 'SET sql_log_bin = 1'; EXECUTE s;",
+        "CREATE DEFINER = root@localhost PROCEDURE p() SET GLOBAL max_connections = 150; CALL p();",
+        "system true",
+    ],
+)
+def test_script_has_no_rights_on_the_server(load, server, text):
+    with pytest.raises(Refused, match="line 2: (a script cannot use|the client command)"):
+        load(f"{COUNTED}\n{text}")
+    assert not describe(server)
+
+
+@pytest.mark.parametrize("first", ["", KEEP_ZERO], ids=["script", "plain"])
+def test_error_of_the_engine_change_names_that_change(load, first):
+    columns, values = "".join(f", c{n} CHAR(250)" for n in range(50)), ", 'x'" * 50
+    with pytest.raises(StepError, match=r"adaptation of shop\.w .*changed to InnoDB.*1118"):
+        load(f"{first} CREATE TABLE w (id INT KEY{columns}) CHARSET latin1 ENGINE MyISAM; INSERT w VALUES (1{values});")
+
+
+def test_export_of_mariadb_with_late_keys_can_be_imported_and_replaced(load, server):
+    text = """SET sql_mode = 'NO_AUTO_CREATE_USER,NO_ENGINE_SUBSTITUTION', sql_log_bin = 0; SET storage_engine = Aria;
+        SET GLOBAL max_connections = 9; CREATE DEFINER = gone@localhost PROCEDURE p() TABLE t; GRANT ALL ON t TO gone;
+        CREATE TABLE t (id INT, d DATE DEFAULT curdate()) ENGINE=Aria PAGE_CHECKSUM=1 COLLATE utf8mb4_uca1400_ai_ci;
+        INSERT INTO t VALUES (1, NULL); ALTER TABLE t ADD PRIMARY KEY (id); USE mysql; DELETE FROM db;"""
+    load(text)
+    result = load(text, replace=True)
+    assert sql(server, "TABLE shop.t") == [(1, None)] and result.aside
+    assert {"system schemas", "binary logging", "accounts and privileges"} <= result.found.skipped.keys()

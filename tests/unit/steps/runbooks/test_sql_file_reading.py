@@ -12,7 +12,7 @@ from steps.core.errors import Refused
 from steps.runbooks.import_sql.reading import rows, splitting
 from steps.runbooks.import_sql.reading.actions import actions
 from steps.runbooks.import_sql.reading.decoding import decoded
-from steps.runbooks.import_sql.reading.model import MIB, Alter, BadFile, Create, Drop, Rows
+from steps.runbooks.import_sql.reading.model import MIB, BadFile, Create, Drop, Rows
 from steps.runbooks.import_sql.reading.splitting import split
 from steps.runbooks.import_sql.reading.survey import survey
 
@@ -138,7 +138,7 @@ def test_splitter_follows_delimiters_comments_and_sql_mode():
     )
     found = [statement[:3] for statement in split([data]) if not statement.sql.startswith(b"SET")]
     assert found == [
-        (1, b"use a", False),
+        (1, b"USE `a`", False),
         (3, b"A /* ; */ ';\\'' `;`", False),
         (5, b"B;b", False),
         (7, b"C '\\'", False),
@@ -147,10 +147,11 @@ def test_splitter_follows_delimiters_comments_and_sql_mode():
     ]
 
 
-@pytest.mark.parametrize(("data", "start", "end"), [(MYSQLDUMP, 60, -16), (PHPMYADMIN, 25, -2)])
+@pytest.mark.parametrize(("data", "start", "end"), [(MYSQLDUMP, 62, -16), (PHPMYADMIN, 42, -2)])
 def test_dump_that_is_cut_off_is_refused(data, start, end):
     for size in range(start, len(data) + end, 13):
-        assert survey(split([data[:size]]), "app").refusals, data[:size]
+        with pytest.raises(BadFile):
+            list(split([data[:size]]))
 
 
 def test_statement_above_the_limit_is_refused(monkeypatch):
@@ -181,31 +182,23 @@ def test_dump_is_adapted():
     assert result.adaptations["engine Aria changed to InnoDB"].line == 13
 
 
-def test_keys_that_follow_the_rows_are_moved_into_create_table():
-    _, found = read(PHPMYADMIN)
-    assert [type(action) for action in found] == [Create, Rows, Alter, Alter]
-    assert words(found[0]) == (
-        "CREATE TABLE `wp_posts` (`ID` bigint NOT NULL, `parent` bigint, `name` varchar(9), "
-        "PRIMARY KEY (`ID`), KEY `name` (`name`(3))) ENGINE=InnoDB"
-    )
-    assert words(found[2]) == "ALTER TABLE `wp_posts` MODIFY `ID` bigint NOT NULL AUTO_INCREMENT, AUTO_INCREMENT=7"
+def test_first_statement_outside_the_allow_list_selects_the_scratch_server():
+    result = survey(split([PHPMYADMIN]), "app")
+    assert (result.script, result.refusals) == ("line 6: a dump has no such ALTER TABLE statement", [])
 
 
-@pytest.mark.parametrize(
-    ("column", "key"), [(b"a int", b"(`my_row_id` bigint"), (b"a int AUTO_INCREMENT, KEY (a)", b"(`a`,`my_row_key`)")]
-)
-def test_table_without_a_key_needs_an_invisible_key(column, key):
-    data = b"CREATE TABLE t (%b);" % column
-    with pytest.raises(Refused, match="line 1: app.t has no primary key"):
+def test_table_without_a_key_needs_an_invisible_key():
+    data = b"CREATE TABLE t (a int);"
+    with pytest.raises(Refused, match="line 1: app.t has no primary key.*--invisible-key"):
         read(data)
-    assert key in read(data, invisible_key=True)[1][0].sql
+    assert b"(`my_row_id` bigint" in read(data, invisible_key=True)[1][0].sql
 
 
 def test_large_insert_is_split_between_rows(monkeypatch):
     monkeypatch.setattr(rows, "MAX_ROWS_BYTES", 20)
-    _, found = read(TABLE + b"INSERT INTO t VALUES (1,'),(\\''),\n(2,UNHEX('aa')), /* c */ (-3.5e-1,0xFF);")
+    _, found = read(TABLE + b"INSERT INTO t VALUES (1,'),(\\''),\n(2,_binary 'aa'), /* c */ (-3.5e-1,0xFF);")
     assert [action.sql for action in found[1:]] == [
-        b"INSERT INTO t VALUES (1,'),(\\''),\n(2,UNHEX('aa'))",
+        b"INSERT INTO t VALUES (1,'),(\\''),\n(2,_binary 'aa')",
         b"INSERT INTO t VALUES (-3.5e-1,0xFF)",
     ]
 
@@ -269,7 +262,7 @@ def test_comments_that_the_server_would_not_run_are_removed():
         "\\. other.sql",
     ],
 )
-def test_statement_outside_the_allow_list_is_refused(statement):
+def test_statement_outside_the_allow_list_is_not_loaded_directly(statement):
     with pytest.raises(Refused, match="changed: line 2: "):
         read(TABLE + statement.encode() + b";\n")
 
@@ -307,7 +300,7 @@ def test_semicolons_in_a_compound_statement_are_accepted(body):
 def test_values_of_generated_columns_are_replaced():
     _, found = read(
         b"CREATE TABLE t (h int INVISIBLE, id int PRIMARY KEY, g text AS (id) STORED, v text);\n"
-        b"INSERT INTO t VALUES\n(1,'a,''(',''),\n(2,NULL,'b');\nINSERT INTO t (`G`, id) VALUES (UNHEX('1'),3);"
+        b"INSERT INTO t VALUES\n(1,'a,''(',''),\n(2,NULL,'b');\nINSERT INTO t (`G`, id) VALUES (X'01',3);"
     )
     assert [action.sql for action in found[1:]] == [
         b"INSERT INTO t VALUES\n(1,DEFAULT,''),(2,DEFAULT,'b')",
@@ -360,11 +353,6 @@ def test_defaults_that_only_mariadb_accepts_become_expressions():
 def test_carriage_return_does_not_hide_the_rest_of_the_file(line):
     with pytest.raises(Refused, match="line 2: a line ends with CR"):
         read(TABLE + line + b"\rINSERT INTO t VALUES (1,2);\r")
-
-
-def test_rows_after_a_trigger_are_refused_with_advice():
-    with pytest.raises(Refused, match=r"line 3: .* Load the file into a server and dump that"):
-        read(TABLE + b"CREATE TRIGGER g AFTER INSERT ON t FOR EACH ROW DO 1;\nINSERT INTO t VALUES (1,2);")
 
 
 def test_repeated_cause_is_reported_for_its_first_line_only():

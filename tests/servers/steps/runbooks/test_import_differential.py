@@ -1,0 +1,152 @@
+"""Compares imports with the `mysql` client, for own inputs, random scripts and the files in TIPHYS_IMPORT_INPUTS."""
+
+import os
+import random
+import re
+from pathlib import Path
+
+import pytest
+
+from steps.core.errors import StepError
+from tests.help.runbooks.import_comparison import compare as compare  # Imported as a pytest fixture.
+from tests.help.runbooks.import_sql import SHOP
+
+ITEM = "CREATE TABLE item (id INT AUTO_INCREMENT PRIMARY KEY, label VARCHAR(30));\n"
+PART = "CREATE TABLE part (id INT PRIMARY KEY, item INT, FOREIGN KEY (item) REFERENCES item (id) ON DELETE CASCADE);\n"
+PLAIN = {
+    "missing parent": f"SET foreign_key_checks = 0; {PART} INSERT INTO part VALUES (4, 5);",
+    "old header, national string, no last delimiter": f"-- MySQL dump 10.8\n{ITEM} INSERT INTO item VALUES (1, N'ä')",
+    "use with a delimiter": "DELIMITER $$\nUSE shop$$\nCREATE PROCEDURE p() BEGIN DO 1; END$$\n",
+    "windows line ends": f"{ITEM}INSERT INTO item VALUES (1, 'a\nb');\n".replace("\n", "\r\n"),
+}
+SCRIPTS = {
+    "schema options": f"ALTER DATABASE COLLATE latin1_bin; {ITEM}",
+    "expressions": f"""{ITEM} SET @old = @@unique_checks; SET unique_checks = IF(@old IS NULL, 1, @old);
+        SET timestamp = 1e9, auto_increment_increment = 7; SELECT @a := 'x'\\G
+        INSERT INTO item (label) VALUES (CONVERT('{{}}' USING utf8mb4)), (NOW()), (@a);
+        SET sql_mode = CONCAT(@@sql_mode, ',NO_BACKSLASH_ESCAPES'); INSERT INTO item VALUES (90, 'c:\\');
+        INSERT IGNORE INTO item VALUES (90, ''), (91, ''); INSERT INTO item VALUES (92, ROW_COUNT());""",
+    "counter per group": "CREATE TABLE g (a INT, b INT AUTO_INCREMENT, PRIMARY KEY (a, b))"
+    " ENGINE MyISAM ROW_FORMAT FIXED; INSERT INTO g (a) VALUES (1), (1), (2);",
+    "definers and calls": f"""{ITEM}DELIMITER //
+        DROP PROCEDURE IF EXISTS p; CREATE DEFINER = root@localhost PROCEDURE p() BEGIN
+          SELECT 1; INSERT INTO item () VALUES (); TABLE item; END//
+        CREATE FUNCTION f() RETURNS INT RETURN 1// CALL p()//
+        CREATE DEFINER = 'repl'@'%' VIEW v AS SELECT f()//\nexit\n""",
+    "latin1": f"SET NAMES latin1; {ITEM} INSERT INTO item SELECT 1, 'é'; SELECT 'é'; RENAME TABLE item TO `ü*`;".encode(
+        "latin1"
+    ),
+}
+EXTERNAL = sorted(Path(folder).glob("*.sql")) if (folder := os.environ.get("TIPHYS_IMPORT_INPUTS")) else []
+
+
+@pytest.mark.both_versions
+@pytest.mark.parametrize("name", [*PLAIN, *SCRIPTS])
+def test_input_gives_the_result_of_mysql(compare, name):
+    result = compare((PLAIN | SCRIPTS)[name])
+    assert (bool(result.found.script), result.notes) == (name in SCRIPTS, [])
+
+
+def test_script_with_every_type_and_kind_of_object(compare):
+    assert compare(SHOP, schema="").found.script
+
+
+@pytest.mark.parametrize("first", ["", "DO 1;"], ids=["plain", "script"])
+def test_settings_of_the_cluster_apply(compare, first):
+    text = "CREATE TABLE t (n TINYINT KEY, at TIMESTAMP); INSERT INTO t VALUES (999, '2020-01-01');"
+    result = compare(f"{first}{text} CREATE PROCEDURE p() DO 1;", "SET GLOBAL sql_mode = '', time_zone = '+09:00';")
+    assert "values may have been changed" in result.notes[0]
+
+
+def test_uncommitted_rows_are_rolled_back_with_a_note(compare):
+    assert "rolled back" in compare(f"{ITEM} SET autocommit = 0; INSERT INTO item VALUES (1, 'a');").notes[0]
+
+
+def test_source_reads_a_subfolder(compare, tmp_path):
+    (tmp_path / "parts").mkdir()
+    (tmp_path / "parts/item.sql").write_text(ITEM.rstrip(";\n"))
+    compare("source parts/item.sql\nINSERT INTO item VALUES (1, 'a');")
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        (f"{ITEM}{PART}INSERT INTO part VALUES (1, 9);", "line 3 of the file .*1452"),
+        (f"mysqldump: [Warning] Using a password\n{ITEM}", "line 1: .*Delete it"),
+        (
+            f"/*!40101 SET NAMES utf8 */; {ITEM} INSERT INTO item VALUES (1, 'Zürich');".encode()
+            .decode("cp850")
+            .encode("utf-16"),
+            "PowerShell",
+        ),
+    ],
+    ids=["orphan", "message", "powershell"],
+)
+def test_input_that_mysql_rejects_changes_nothing(compare, text, message):
+    assert re.search(message, str(compare(text, fails=True)))
+
+
+def random_statements(generator, tables, count):
+    """Return statements whose result depends on their order. Each table has the columns id and n."""
+    for _ in range(count):
+        (a, b), n = generator.sample(tables, 2), generator.randrange(1, 60)
+        name = f"x{generator.getrandbits(40)}"
+        yield generator.choice(
+            [
+                *[f"INSERT INTO {a} (n) VALUES ({n}), ({n} * 2), (@v);"] * 4,
+                f"REPLACE INTO {a} (id, n) VALUES ({n % 9}, {n});",
+                f"INSERT INTO {a} (id, n) VALUES ({n}, 0) ON DUPLICATE KEY UPDATE n = n + 1;",
+                f"INSERT INTO {a} (n) SELECT n FROM {b} ORDER BY id, n LIMIT 3;",
+                f"UPDATE {a} SET n = LAST_INSERT_ID() WHERE id % 3 = {n % 3};",
+                f"DELETE FROM {a} WHERE n < {n // 2}; -- it's; a comment",
+                f"ALTER TABLE {a} AUTO_INCREMENT = {n * 10 + 5000};",
+                f"ALTER TABLE {a} ADD {name} VARCHAR(9) DEFAULT 'é;{n}', ADD KEY ({name});",
+                f"SELECT MAX(id) INTO @v FROM {a};",
+                f"SET sql_mode = '{generator.choice(['', 'NO_AUTO_VALUE_ON_ZERO', 'ANSI_QUOTES', 'TRADITIONAL'])}';",
+                f"BEGIN; INSERT INTO {a} (n) VALUES ({n}); {generator.choice(['COMMIT', 'ROLLBACK'])};",
+                f"CREATE TRIGGER {name} BEFORE INSERT ON {a} FOR EACH ROW SET NEW.n = (NEW.n * 2 + {n}) % 999;",
+                f"CREATE OR REPLACE VIEW v{n % 2} AS SELECT id FROM {a} WHERE n > {n};",
+                f"CREATE TABLE {name} (PRIMARY KEY (id)) SELECT DISTINCT id FROM {a};",
+                f"DELIMITER //\nCREATE PROCEDURE {name}() BEGIN UPDATE {a} SET n = n + 1; END//\n"
+                f"DELIMITER ;\nCALL {name};",
+                f"SET @s = CONCAT('UPDATE t', '{a[1:]} SET n = n - 1'); PREPARE s FROM @s; EXECUTE s;",
+            ]
+        )
+
+
+@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(2, 100))])
+def test_random_script_gives_the_result_of_mysql(compare, seed):
+    generator, tables = random.Random(seed), ["t0", "t1", "t2", "t3"]
+    create = "CREATE TABLE {} (id INT NOT NULL AUTO_INCREMENT, n INT, {} (id)) ENGINE = {};".format
+    old = tables[: 2 * (seed % 2)]
+    before = [
+        *(create(name, "PRIMARY KEY", "InnoDB") for name in old),
+        *random_statements(generator, old, 4 * len(old)),
+    ]
+    lines = [
+        create(name, generator.choice(["PRIMARY KEY", "KEY"]), generator.choice(["InnoDB", "MyISAM"]))
+        for name in tables[len(old) :]
+    ]
+    lines += random_statements(generator, tables, 40)
+    compare("\n".join(lines), "\n".join(before), invisible_key=True, replace=True)
+
+
+if EXTERNAL:
+
+    @pytest.mark.timeout(3600)
+    @pytest.mark.parametrize("file", EXTERNAL, ids=lambda file: file.stem)
+    def test_external_file_gives_the_result_of_mysql(compare, file):
+        """A first line that starts with `-- Expected` can name options and allow a refusal. NAME.before runs first."""
+        comment = "".join(re.findall(r"\A-- Expected.*", file.read_text(errors="replace")))
+        before = "".join(re.findall(r"SET GLOBAL \w+ = '\w*'", comment))
+        before += "".join(each.read_text() for each in file.parent.glob(f"{file.stem}.before"))
+        schema = "".join(re.findall(r"--schema (\w+)", comment))
+        try:
+            result = compare(
+                file, before, schema=schema, fails="maybe", invisible_key="without --invisible-key" not in comment
+            )
+        except StepError as error:
+            assert "a refusal" in comment, error
+            print(f"{file.name}: refused: {error}")
+        else:
+            print(f"{file.name}:", f"both fail: {result}" if isinstance(result, Exception) else f"equal {result.notes}")
