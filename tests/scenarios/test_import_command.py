@@ -8,8 +8,10 @@ import shlex
 import pytest
 
 from steps.cluster.credentials import root_credentials
+from steps.cluster.locks import journal
 from steps.cluster.topology import read_topology
 from tests.help.runbooks.import_sql import DUMP_OPTIONS, SHOP, contents, run_client
+from tests.help.waiting import eventually
 
 CLUSTER = "imported"
 
@@ -48,3 +50,40 @@ def test_dump_is_previewed_imported_and_removed_from_the_bucket(platform, tmp_pa
     finally:
         kube.delete("secrets", "tiphys-backup-key")
         kube.delete("innodbclusters", CLUSTER)
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(1800)
+def test_script_runs_on_a_scratch_server_that_is_always_removed(platform, tmp_path):
+    kube, name, file = platform.kube, "scripted", tmp_path / "script.sql"
+    platform.succeeds("deploy-cluster", cluster=name, servers=1, routers=0, mycnf="sync_binlog=0")
+    root = root_credentials(kube, kube.cluster(name))
+    host = read_topology(kube, name, credentials=root).primary.address
+    run_client("mysql", host, credentials=root, input=SHOP.encode())
+    file.write_text("INSERT INTO shop VALUES (3, 5);\nCREATE TABLE copied ENGINE = MyISAM SELECT doubled FROM a;")
+    command = ("import", str(file), "-c", name, "--schema", "shop", "--invisible-key")
+
+    def leftovers():
+        objects = [each for kind in ("innodbclusters", "secrets", "persistentvolumeclaims") for each in kube.all(kind)]
+        names = [each["metadata"]["name"] for each in objects if "verify-scripted" in each["metadata"]["name"]]
+        return [*names, *platform.home.glob("**/import-sql.*/*.json")]
+
+    try:
+        dry = platform.tiphys(*command, "--dry-run")
+        print(dry.stdout, dry.stderr)
+        assert "scratch server (line 1" in dry.stdout and not leftovers()
+
+        done = platform.tiphys(*shlex.split(dry.stdout.partition("run: tiphys ")[2].splitlines()[0]))
+        print(done.stdout, done.stderr)
+        assert done.returncode == 0 and "engine MyISAM changed" in done.stdout and not leftovers()
+        found = contents(host, "shop", root)
+        assert found["copied"][1] == [(2,), (4,), (6,)] and len(found["audit"][1]) == 6
+
+        file.write_text("DO SLEEP(900);")
+        run = platform.tiphys(*command).stdout.split()[0]
+        eventually(lambda: len(leftovers()) > 2, seconds=300)
+        kube.patch("workflows", run, {"spec": {"shutdown": "Stop"}})
+        assert platform.tiphys("wait", run).returncode == 1
+        assert not leftovers() and not journal.find(kube, run)
+    finally:
+        kube.delete("innodbclusters", name)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import secrets
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -23,8 +24,8 @@ _ROW_ERRORS |= {1366: "Incorrect value, or text that is not in the character set
 """Short descriptions of the errors whose messages quote row values, which must not be logged."""
 _ACCESS_DENIED = (1044, 1142, 1227, 1370)
 _TRUNCATED = 1265
-_NOT_TEXT = 1300
-"""The parser's warning about binary data without `_binary`, as mariadb-dump writes it. The value is not changed."""
+_HARMLESS = (124, 1300, 3674)
+"""Warnings about a first full-text index, binary data without `_binary`, and a spatial index without an SRID."""
 _NAME_ENDS = frozenset({"(", "FOR", "SCHEDULE", "VALUES", "VALUE", "SET", "SELECT"})
 
 
@@ -47,7 +48,9 @@ def value_warnings(connection: Connection, count: int) -> list[int]:
     return [
         int(code)
         for level, code, text in query(connection, f"SHOW WARNINGS LIMIT {max(0, count - 10)}, 10")
-        if code != _NOT_TEXT and (level != "Note" or code == _TRUNCATED) and "future release" not in str(text)
+        if code not in _HARMLESS
+        and (level != "Note" or code == _TRUNCATED)
+        and not re.search("future rel|deprecated", text)
     ]
 
 

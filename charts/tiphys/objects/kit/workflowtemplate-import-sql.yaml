@@ -6,7 +6,8 @@ metadata:
   annotations:
     tiphys.dev/about: |
       Loads a SQL file from the bucket, such as the output of mysqldump, mariadb-dump or phpMyAdmin, into all members of a
-      cluster. `tiphys import` uploads a local file and starts this runbook.
+      cluster. `tiphys import` uploads a local file and starts this runbook. A file that is not a plain dump runs on a scratch
+      server first, and the result is copied in.
 
       The whole file is checked before anything changes. It is loaded into staging schemas, and the tables are then swapped in
       atomically. The import is refused if one of the file's objects already exists. With `replace`, the old tables move to
@@ -52,10 +53,6 @@ spec:
   artifactGC:
     strategy: Never
   entrypoint: import
-  hooks:
-    notify:
-      expression: workflow.status == 'Failed' || workflow.status == 'Error'
-      template: tiphys-notify-hook
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -85,6 +82,7 @@ spec:
             value: import-sql
           - key: phase
             value: '{{status}}'
+  onExit: afterwards
   podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
   securityContext:
     runAsGroup: 65532
@@ -92,7 +90,7 @@ spec:
     runAsUser: 65532
     seccompProfile:
       type: RuntimeDefault
-  serviceAccountName: tiphys-runbooks
+  serviceAccountName: tiphys-verifications
   templates:
     - metadata:
         annotations:
@@ -286,7 +284,7 @@ spec:
       outputs:
         parameters:
           - name: verdict
-            description: planned, complete, or incomplete if the server rejected some objects.
+            description: planned, complete, or incomplete if an object or a member is missing.
             globalName: verdict
             valueFrom:
               default: ''
@@ -338,6 +336,178 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: import-remove
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - import-remove
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.4.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: S3_BUCKET
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: bucket
+          - name: S3_ENDPOINT
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: endpoint
+                optional: true
+          - name: S3_REGION
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: region
+                optional: true
+          - name: AWS_ACCESS_KEY_ID
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: accessKey
+                optional: true
+          - name: AWS_SECRET_ACCESS_KEY
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: secretKey
+                optional: true
+          - name: AWS_SESSION_TOKEN
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: sessionToken
+                optional: true
+          - name: S3_PROFILE
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: profile
+                optional: true
+          - name: S3_CREDENTIALS
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: credentials
+                optional: true
+          - name: S3_CA_BUNDLE
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: caBundle
+                optional: true
+          - name: S3_PATH_STYLE
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-path-style
+                optional: true
+          - name: S3_SERVER_SIDE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-server-side-encryption
+                optional: true
+          - name: S3_KMS_KEY_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-kms-key-id
+                optional: true
+          - name: S3_STORAGE_CLASS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-storage-class
+                optional: true
+          - name: S3_CHECKSUM
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-checksum
+                optional: true
+          - name: S3_TIMEOUT_SECONDS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-timeout-seconds
+                optional: true
+          - name: S3_PREFIX
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-prefix
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "30m"
+    - name: afterwards
+      steps:
+        - - name: import-remove
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+            continueOn:
+              error: true
+              failed: true
+            template: import-remove
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
+        - - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+            when: '{{workflow.status}} != Succeeded'
     - name: import
       retryStrategy:
         backoff:
@@ -661,19 +831,6 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: tiphys-notify-hook
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: tiphys-notify
-            continueOn:
-              error: true
-              failed: true
-            template: tiphys-notify
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -220,6 +220,8 @@ class Interpreter:
         tables.adapt_create(text, self.survey)
         tables.adapt_constraint_names(text, name, self.constraints, self.survey)
         definition, has_parents = tables.definition(text), "REFERENCES" in text.words
+        if text.words.count("REFERENCES") > len(re.findall(r"CONSTRAINT \w* FOREIGN KEY \(", " ".join(text.words))):
+            raise NotPlain("a dump names each foreign key")
         options = text.cursor.rest()
         if options.skip_to("ENGINE") and options.peek(options.peek().word == "=").value.upper() != "INNODB":
             self.survey.converted.add(name)

@@ -6,19 +6,9 @@ from contextlib import suppress
 
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.tokens import Name
-from steps.runbooks.import_sql.reading import programs, tables
+from steps.runbooks.import_sql.reading import model, programs, tables
 from steps.runbooks.import_sql.reading.interpreter import KINDS, MAX_DEFINITION_BYTES
-from steps.runbooks.import_sql.reading.model import (
-    Action,
-    BadFile,
-    Key,
-    Note,
-    NotPlain,
-    RawStatement,
-    Rows,
-    Survey,
-    key_of,
-)
+from steps.runbooks.import_sql.reading.model import BadFile, Key, Note, NotPlain, RawStatement, Survey, key_of
 from steps.runbooks.import_sql.reading.text import Text
 from steps.runbooks.import_sql.reading.variables import without_server_settings
 from steps.runbooks.import_sql.script.heads import Head, heads
@@ -80,7 +70,7 @@ class ScriptSession:
             if error.errno in _DENIED:
                 reason = f"a script cannot use files, accounts, system schemas or server settings (error {error.errno})"
                 raise BadFile(f"{reason}. Remove the statement", head.raw.line) from None
-            action = Action if head.verb in ("CREATE", "ALTER", "DROP") else Rows
+            action = model.Action if head.verb in ("CREATE", "ALTER", "DROP") else model.Rows
             raise Rejected(action(head.raw.line, head.text.session, head.kind, name, b""), error) from None
         except BadFile as error:
             raise BadFile(error.reason, head.raw.line) from None
@@ -102,7 +92,7 @@ class ScriptSession:
         if head.verb == "SET" and ";" not in text.words:
             # The driver decodes all messages and column names as UTF-8.
             results = ", character_set_results = utf8mb4" * ("TRANSACTION" not in text.words[:3])
-            sql = without_server_settings(text, found)
+            sql = without_server_settings(Text(str(text), text.session), found)
             return Text(sql and sql + results, text.session).encode()
         if head.kind == "schema" and head.verb in ("CREATE", "DROP") and name.schema in self._provided:
             self._provided.remove(name.schema)
@@ -155,4 +145,4 @@ class ScriptSession:
             with suppress(NotPlain):
                 tables.adapt_create(text, found)
         tables.adapt_collations(text, found)
-        return None if str(text) == sent else text.encode()
+        return None if str(text) == sent else self._prepared(head, name) if head.verb == "SET" else text.encode()

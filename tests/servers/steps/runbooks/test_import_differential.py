@@ -13,13 +13,15 @@ from tests.help.runbooks.import_sql import SHOP
 
 ITEM = "CREATE TABLE item (id INT AUTO_INCREMENT PRIMARY KEY, label VARCHAR(30));\n"
 PART = "CREATE TABLE part (id INT PRIMARY KEY, item INT, FOREIGN KEY (item) REFERENCES item (id) ON DELETE CASCADE);\n"
+NAMED = PART.replace("FOREIGN", "CONSTRAINT whole FOREIGN")
 PLAIN = {
-    "missing parent": f"SET foreign_key_checks = 0; {PART} INSERT INTO part VALUES (4, 5);",
+    "missing parent": f"SET foreign_key_checks = 0; {NAMED} INSERT INTO part VALUES (4, 5);",
     "old header, national string, no last delimiter": f"-- MySQL dump 10.8\n{ITEM} INSERT INTO item VALUES (1, N'ä')",
     "use with a delimiter": "DELIMITER $$\nUSE shop$$\nCREATE PROCEDURE p() BEGIN DO 1; END$$\n",
     "windows line ends": f"{ITEM}INSERT INTO item VALUES (1, 'a\nb');\n".replace("\n", "\r\n"),
 }
 SCRIPTS = {
+    "unnamed key to a missing parent": f"SET foreign_key_checks = 0; {PART} INSERT INTO part VALUES (4, 5);",
     "schema options": f"ALTER DATABASE COLLATE latin1_bin; {ITEM}",
     "expressions": f"""{ITEM} SET @old = @@unique_checks; SET unique_checks = IF(@old IS NULL, 1, @old);
         SET timestamp = 1e9, auto_increment_increment = 7; SELECT @a := 'x'\\G
@@ -71,7 +73,7 @@ def test_source_reads_a_subfolder(compare, tmp_path):
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        (f"{ITEM}{PART}INSERT INTO part VALUES (1, 9);", "line 3 of the file .*1452"),
+        (f"{ITEM}{NAMED}INSERT INTO part VALUES (1, 9);", "line 3 of the file .*1452"),
         (f"mysqldump: [Warning] Using a password\n{ITEM}", "line 1: .*Delete it"),
         (
             f"/*!40101 SET NAMES utf8 */; {ITEM} INSERT INTO item VALUES (1, 'Zürich');".encode()

@@ -83,7 +83,7 @@ def test_other_objects_of_an_existing_schema_are_kept(group, bucket, sql):
     run_client("mysql", group[0].address, input=SHOP.encode())
     before = contents(group[0].address, "shop")
     text = """SET foreign_key_checks = 0;
-        CREATE TABLE shop.child (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES types (id));
+        CREATE TABLE shop.child (id INT PRIMARY KEY, CONSTRAINT c FOREIGN KEY (id) REFERENCES types (id));
         INSERT INTO shop.child VALUES (5); create view joined as select id from child join shop.types using (id);"""
 
     assert import_text(bucket, group, text, schema="shop", dry_run=True).found.objects
@@ -277,7 +277,7 @@ def test_upload_is_encrypted_and_a_copy_of_it_belongs_to_the_user(bucket):
 INDEXED = {
     "item": "CREATE TABLE item (id INT PRIMARY KEY, kind INT, at DATE DEFAULT '0000-00-00', code INT,"
     " UNIQUE KEY (code), KEY (kind), KEY `a b` (at DESC) COMMENT 'x,\\ny' INVISIBLE, KEY ((id + 1)),"
-    " FOREIGN KEY (kind) REFERENCES kind (id) ON DELETE CASCADE);\n",
+    " CONSTRAINT k FOREIGN KEY (kind) REFERENCES kind (id) ON DELETE CASCADE);\n",
     "kind": "CREATE TABLE kind (n INT PRIMARY KEY, id INT, name CHAR(9), UNIQUE KEY (id), KEY (name(3)));\n",
 }
 ROWS = {"item": "INSERT INTO item VALUES (1,7,NULL,3);\n", "kind": "INSERT INTO kind VALUES (1,7,'tool');\n"}
@@ -303,3 +303,10 @@ def test_deferred_indexes_and_foreign_keys_are_added_as_defined(group, bucket, s
 
     assert deferred == [3, 1]
     assert [contents(server.address, "shop") for server in group] == [source] * 3
+
+
+def test_indexes_of_a_table_that_could_fill_tmpdir_are_not_deferred(group, bucket, sql, monkeypatch):
+    monkeypatch.setattr(indexes, "MIN_BYTES", 1)
+    monkeypatch.setattr(indexes, "MAX_BYTES", 9)
+    monkeypatch.setattr(indexes, "log", lambda *_, **__: pytest.fail("the index was deferred"))
+    import_text(bucket, group, INDEXED["kind"] + ROWS["kind"], schema="shop")

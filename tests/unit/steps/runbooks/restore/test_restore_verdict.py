@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import contextmanager
+from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
 
@@ -32,7 +33,7 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
     for name, value in {
         "root_credentials": None,
         "query": [("",)],
-        "wait_until_applied": None,
+        "wait_for_members": "",
         "log_disabled_events": None,
         "wait_for_primary": "127.0.0.1",
         "read_topology": SimpleNamespace(members=(), online=1),
@@ -61,3 +62,10 @@ def test_incomplete_restore_exits_with_40_and_keeps_its_outputs() -> None:
 
 def test_incomplete_restore_succeeds_with_accept_missing() -> None:
     assert run(**{"accept-missing": "true"}).verdict == "incomplete"
+
+
+def test_restore_that_loses_a_member_is_incomplete(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(step, "restore_from", lambda *_, **__: replace(MISSING, verdict="complete", missing_objects=""))
+    monkeypatch.setattr("steps.backups.loading.primary.wait_for_members", lambda *_: "demo-2")
+    with pytest.raises(Incomplete, match=r"member demo-2 \(left the group"):
+        run()
