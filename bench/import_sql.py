@@ -1,17 +1,21 @@
-"""Compares `import-sql` with the mysql client on a mysqldump file, and measures its peak memory.
+"""Compares both ways of `import-sql` with the mysql client and an earlier release, and measures their peak memory.
 
-Usage: ``python bench/import_sql.py [--megabytes 1000] [--members 3]``. Prints one JSON line. It starts its own servers.
-Both sides end when all members have applied all rows. The import's time includes the upload and both passes.
+Usage: ``python bench/import_sql.py [--megabytes 1000] [--members 3] [--old CHECKOUT]``. Prints one JSON line.
+Each side ends when all members have applied all rows. An import runs in its own process, and includes the upload.
+The script is the dump after one other statement. Its time includes starting a scratch server, but without an operator.
 """
 
 from __future__ import annotations
 
 import json
 import os
-import resource
+import shutil
+import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import click
@@ -20,15 +24,36 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session
-from steps.runbooks.import_sql.load import Request, import_file
-from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
 from tests.help.backups.server import test_address, versity_bucket
-from tests.help.mysql.group import ROOT, THREE, Server, mysql_group
+from tests.help.mysql.group import MEMBER, ROOT, THREE, Server, mysql_group
 from tests.help.runbooks.import_sql import run_client
-from tiphys.runs.sql_file import sql_text
 
 TABLES, BATCH_ROWS = 4, 5000
 """A batch is about 1 MB of SQL."""
+IMPORT = """
+import re, sys
+from pathlib import Path
+import kubernetes, steps.runbooks.import_sql.step  # They count towards the step's memory.
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import Credentials
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.settings import Settings
+from steps.runbooks.import_sql.load import Request, import_file
+from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
+from tiphys.runs.sql_file import sql_text
+
+file, endpoint, scratch, primary, *others = sys.argv[1:]
+root, more = Credentials("root", input()), []
+keys = {"access_key": "key", "secret_key": "secret-of-tests"}
+bucket = Bucket(Settings(bucket="tests", endpoint=endpoint, region="us-east-1", **keys).client(16), "tests")
+if scratch:
+    from steps.runbooks.import_sql.script.server import ImportDump, Scratch
+    more = [Scratch(lambda _version: Target(scratch, root), ImportDump(bucket, "bench", "run"))]
+key = upload_file(bucket, sql_text(Path(file), lambda _size: None), None)
+import_file(StoredFile(bucket, key, None), Target(primary, root, others=tuple(others)), Request(), *more)
+print(re.search("VmHWM:(.*)kB", Path("/proc/self/status").read_text())[1])
+"""
+"""The program for one import. For a plain dump, it uses only calls that earlier releases have too."""
 
 
 def fill(target: Target, megabytes: int) -> None:
@@ -70,7 +95,8 @@ def cpu_seconds(servers: list[Server]) -> float:
 @click.command()
 @click.option("--megabytes", default=1000)
 @click.option("--members", type=click.IntRange(1, 3), default=3)
-def main(megabytes: int, members: int) -> None:
+@click.option("--old", type=click.Path(exists=True, resolve_path=True, path_type=Path), help="A checkout with a .venv.")
+def main(megabytes: int, members: int, old: Path | None) -> None:
     """Run the benchmark."""
     with (
         tempfile.TemporaryDirectory() as folder,
@@ -81,28 +107,42 @@ def main(megabytes: int, members: int) -> None:
         target, file = Target(THREE[0], ROOT, others=tuple(THREE[1:members])), Path(folder) / "shop.sql"
         fill(target, megabytes)
         run_client("mysqldump", target.host, "--set-gtid-purged=OFF", f"--result-file={file}", "--databases", "shop")
-        started = settle(target, "DROP DATABASE shop")
-        cpu = cpu_seconds(servers)
-        with file.open("rb") as text:
+        script = file.with_name("script.sql")
+        with script.open("wb") as written, file.open("rb") as text:
+            written.write(b"DO 1;\n")
+            shutil.copyfileobj(text, written)
+        figures = {"megabytes": file.stat().st_size / 1e6}
+
+        @contextmanager
+        def measured(side: str) -> Iterator[None]:
+            settle(target, "DROP DATABASE shop")
+            for server in servers:
+                run_client(
+                    "mysql", server.address, "-e", "FLUSH LOCAL BINARY LOGS; PURGE BINARY LOGS BEFORE '2100-01-01'"
+                )
+            started, cpu = time.monotonic(), cpu_seconds(servers)
+            yield
+            figures[f"{side}_seconds"] = settle(target) - started
+            figures[f"{side}_cpu_seconds"] = cpu_seconds(servers) - cpu
+
+        def peak_mib(path: Path, checkout: Path | None = None, scratch: str = "") -> float:
+            python = checkout / ".venv/bin/python" if checkout else sys.executable
+            arguments = [path, bucket.client.meta.endpoint_url, scratch, *THREE[:members]]
+            command = [python, "-B", "-c", IMPORT, *arguments]
+            return (
+                int(subprocess.check_output(command, cwd=checkout or sys.path[0], input=ROOT.password.encode())) / 1024
+            )
+
+        with measured("mysql"), file.open("rb") as text:
             run_client("mysql", target.host, stdin=text)
-        client_seconds = settle(target) - started
-        client_cpu = cpu_seconds(servers) - cpu
-        started = settle(target, "DROP DATABASE shop")
-        cpu = cpu_seconds(servers)
-        key = upload_file(bucket, sql_text(file, lambda _size: None), None)
-        upload_seconds = time.monotonic() - started
-        import_file(StoredFile(bucket, key, None), target, Request())
-        seconds = settle(target) - started
-        figures = {
-            "megabytes": file.stat().st_size / 1e6,
-            "mysql_seconds": client_seconds,
-            "import_seconds": seconds,
-            "upload_seconds": upload_seconds,
-            "mysql_cpu_seconds": client_cpu,
-            "import_cpu_seconds": cpu_seconds(servers) - cpu,
-            "speedup": client_seconds / seconds,
-            "peak_mib": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024,
-        }
+        if old:
+            with measured("old"):
+                figures["old_peak_mib"] = peak_mib(file, old)
+        with measured("plain"):
+            figures["plain_peak_mib"] = peak_mib(file)
+        with measured("script"), mysql_group(Path(folder) / "scratch", [MEMBER]):
+            figures["script_peak_mib"] = peak_mib(script, scratch=MEMBER)
+        figures["script_to_mysql"] = figures["script_seconds"] / figures["mysql_seconds"]
         print(json.dumps({name: round(value, 2) for name, value in figures.items()}))
 
 

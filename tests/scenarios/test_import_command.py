@@ -16,6 +16,10 @@ from tests.help.waiting import eventually
 CLUSTER = "imported"
 
 
+def next_command(output):
+    return shlex.split(output.partition("Next:")[2].partition(" tiphys ")[2].replace("\\\n", ""))
+
+
 @pytest.mark.soak
 @pytest.mark.timeout(1800)
 def test_dump_is_previewed_imported_and_removed_from_the_bucket(platform, tmp_path):
@@ -43,7 +47,7 @@ def test_dump_is_previewed_imported_and_removed_from_the_bucket(platform, tmp_pa
         assert dry.returncode == 0 and "Skipped" in dry.stdout and contents(host, "shop", root) != source
         assert b"AES-256-GCM" in uploads()[0].read_bytes()
 
-        done = platform.tiphys(*shlex.split(dry.stdout.partition("run: tiphys ")[2].splitlines()[0]))
+        done = platform.tiphys(*next_command(dry.stdout))
         print(done.stdout, done.stderr)
         assert done.returncode == 0 and "shop__before_" in done.stdout
         assert contents(host, "shop", root) == source and not uploads()
@@ -73,7 +77,7 @@ def test_script_runs_on_a_scratch_server_that_is_always_removed(platform, tmp_pa
         print(dry.stdout, dry.stderr)
         assert "scratch server (line 1" in dry.stdout and not leftovers()
 
-        done = platform.tiphys(*shlex.split(dry.stdout.partition("run: tiphys ")[2].splitlines()[0]))
+        done = platform.tiphys(*next_command(dry.stdout))
         print(done.stdout, done.stderr)
         assert done.returncode == 0 and "engine MyISAM changed" in done.stdout and not leftovers()
         found = contents(host, "shop", root)

@@ -53,11 +53,13 @@ def load(server, standalone, bucket):
         " ALTER TABLE t ADD PRIMARY KEY (id); REPLACE INTO t VALUES (1, 2); INSERT IGNORE INTO t VALUES (2, 2);",
     ],
 )
+@pytest.mark.soak
 def test_later_alter_table_does_not_change_earlier_rows(compare, text):
     compare(text)
 
 
 @pytest.mark.parametrize("verb", ["REPLACE", "INSERT IGNORE"])
+@pytest.mark.soak
 def test_later_key_does_not_discard_duplicates(server, load, verb):
     text = f"{KEYLESS} {verb} INTO t VALUES (1, 1), (1, 2); ALTER TABLE t ADD PRIMARY KEY (id);"
     with pytest.raises(StepError, match="Duplicate entry"):
@@ -91,6 +93,7 @@ def test_invisible_key_allows_inserts_without_a_column_list(compare, text):
         f"{CHILD[:-1]}, {FOREIGN}) ENGINE = MyISAM; ALTER TABLE t ENGINE = InnoDB;",
     ],
 )
+@pytest.mark.soak
 def test_foreign_key_that_the_engine_ignores_is_not_created(compare, server, text):
     compare(f"{PARENT} {text} INSERT INTO t VALUES (1, 1), (2, 0);", afterwards="DELETE FROM p;")
     assert len(sql(server, "TABLE shop.t")) == 2
