@@ -17,7 +17,6 @@ from steps.runbooks.import_sql.statements import Rejected, value_warnings
 
 _DENIED = (1044, 1045, 1095, 1142, 1143, 1227, 1370, 3948)
 _SERVER_FAILED = (-1, 1021, 1053, 2006, 2013, 2055)
-_EXISTS = (1050, 1304, 1359, 1537)
 _UNUSABLE_VARIABLE = (1193, 1227)
 _BEFORE_DEFINER = ("CREATE", "REPLACE", "ALTER", "UNDEFINED", "MERGE", "TEMPTABLE")
 
@@ -133,8 +132,11 @@ class ScriptSession:
                 text.replace(token, token, text.sql[token.start : token.end].replace("NO_AUTO_CREATE_USER", ""))
                 found.adapt("SQL mode NO_AUTO_CREATE_USER removed")
         if replaces := text.words[1:3] == ["OR", "REPLACE"] and head.kind not in ("view", ""):
-            text.replace(*text.tokens[1:3])
-        if replaces or (head.verb == "CREATE" and errno in _EXISTS and key_of(head.kind, name) in self._needs.copied):
+            text.replace(text.tokens[1], text.tokens[2])
+        # As in a plain dump, a definition replaces an existing object. The first pass has required `replace` for that.
+        if replaces or (
+            head.verb == "CREATE" and not head.conditional and key_of(head.kind, name) in self._needs.copied
+        ):
             sent = ""
             checks = query(self._connection, "SELECT @@foreign_key_checks")[0][0]
             drop = (
