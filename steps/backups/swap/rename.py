@@ -12,7 +12,7 @@ that a repeated run can continue.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 
 from steps.backups.dump_format.coverage import COMPLETE
@@ -31,6 +31,9 @@ from steps.cluster.restores.scope import ExistingObjects
 from steps.cluster.restores.state import SCHEMA, Restore
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
+
+Guard = Callable[[Connection], Collection[Name]]
+"""Checks the locked tables, and returns those whose replacement already has the right AUTO_INCREMENT counter."""
 
 
 class Swap:
@@ -76,7 +79,7 @@ class Swap:
                 "the restore again."
             )
 
-    def run(self, connection: Connection, guard: Callable[[Connection], None] | None = None) -> None:
+    def run(self, connection: Connection, guard: Guard | None = None) -> None:
         """Make one attempt to swap the staged and live tables. `with_short_locks` provides the connection."""
         catalog = self._read(connection)
         if self._swapped not in catalog.tables:
@@ -93,9 +96,7 @@ class Swap:
             # Start over, because DDL that ran before the lock was granted may have changed the table definitions.
             raise TryAgain
         if self._swapped not in locked.tables:
-            if guard:
-                guard(connection)
-            self._prepare(connection, locked)
+            self._prepare(connection, locked, guard(connection) if guard else ())
             self._rename(connection, self._read(connection))
         self._move_old_tables(connection)
         self._finish_new_tables(connection)
@@ -165,10 +166,10 @@ class Swap:
         # MySQL implicitly locks any existing parent table that LOCK TABLES omits.
         return sorted(own | children | parents & catalog.tables | self._new & catalog.views)
 
-    def _prepare(self, connection: Connection, catalog: Catalog) -> None:
+    def _prepare(self, connection: Connection, catalog: Catalog, with_counter: Collection[Name]) -> None:
         for table in sorted(self._new):
             location = self._location(table, catalog)
-            if table in catalog.tables:
+            if table in catalog.tables and table not in with_counter:
                 constraints.carry_over_counter(connection, table, location)
             # If a foreign key's parent table is being replaced too, add the key only after the swap.
             # If the foreign key were added earlier, RENAME TABLE would leave it pointing to the old parent table.

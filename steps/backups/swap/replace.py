@@ -24,7 +24,7 @@ from steps.backups.swap import triggers as swap_triggers
 from steps.backups.swap.catalog import CHECK, TRIGGER, Attached, read_catalog
 from steps.backups.swap.constraints import planned_constraints
 from steps.backups.swap.old_snapshots import outlast_snapshots
-from steps.backups.swap.rename import Swap
+from steps.backups.swap.rename import Guard, Swap
 from steps.backups.swap.short_locks import lock_tables, with_short_locks
 from steps.backups.swap.staging import TemporaryNames, live_name, qualified, staged_plan
 from steps.backups.swap.triggers import Trigger
@@ -60,7 +60,7 @@ def replace_tables(
     parallel: int,
     accept: bool,
     hooks: Hooks | None = None,
-    guard: Callable[[Connection], None] | None = None,
+    guard: Guard | None = None,
 ) -> None:
     """Run the remaining phases of a staged restore. The caller then marks the restore as ``done``.
 

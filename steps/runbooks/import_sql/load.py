@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -22,6 +22,7 @@ from steps.backups.loading.stored_request import parameters_of, save_parameters
 from steps.backups.swap.catalog import read_catalog
 from steps.backups.swap.displaced_tables import plan_moves, read_displaced, save_moves
 from steps.backups.swap.old_rows import describe_old_rows
+from steps.backups.swap.rename import Guard
 from steps.backups.swap.replace import discard, replace_tables
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, unquoted
 from steps.cluster.restores.scope import Scope, read_existing_objects
@@ -235,9 +236,7 @@ def _end_earlier_imports(
     return done
 
 
-def _swap(
-    connection: Connection, target: Target, state: Restore, guard: Callable[[Connection], None] | None = None
-) -> None:
+def _swap(connection: Connection, target: Target, state: Restore, guard: Guard | None = None) -> None:
     """Swap the staged tables in, and create the other objects."""
     # The rows are loaded, so the swap reads no file. The programs were tested when they were staged.
     plan = read_plan(connection, state)

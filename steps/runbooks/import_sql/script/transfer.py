@@ -74,8 +74,9 @@ class Transfer:
             _refuse(_CHANGED, needs.copied.keys() - there.keys())
             self._require_unchanged(live, needs.copied.keys() - (self._changed & self._tables.keys()))
 
-    def guard(self, locked: Connection) -> None:
+    def guard(self, locked: Connection) -> set[Name]:
         self._require_unchanged(locked, self._changed & self._tables.keys())
+        return {name for _, name in self._tables}
 
     def _require_unchanged(self, live: Connection, keys: set[Key]) -> None:
         _refuse(_CHANGED, (key for key in keys if self._differs(live, key, self._needs.live[key], self._needs.copied)))
