@@ -26,7 +26,7 @@ from steps.cluster.replication_wait import wait_for_members
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import ENDED_PHASES, read_restores
 from steps.cluster.topology import read_topology
-from steps.core.advice import offer, submit
+from steps.core.advice import check_cluster, offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import Incomplete, StepError, Temporary
 from steps.core.log import log
@@ -138,7 +138,7 @@ class SqlImport(Change[ImportOptions, ImportOutputs]):
             self.bucket.delete(self.stored.key)
         self.verdict = "incomplete"
         if self.lost:
-            advice = [submit("check-cluster", "Find out why the member left.", cluster=self.cluster)]
+            advice = [check_cluster(self.cluster, "Find out why the member left.")]
             raise Incomplete(f"The file is imported, but {self.lost} left the group meanwhile.", None, advice)
         if missing := "; ".join(self.result.missing[:20]):
             raise Incomplete(f"All rows are imported, but MySQL rejected these objects: {missing}. Create them.")
