@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.tokens import Name
-from steps.runbooks.import_sql.reading import model, programs, tables
+from steps.runbooks.import_sql.reading import model, programs, rows, tables
 from steps.runbooks.import_sql.reading.interpreter import KINDS, MAX_DEFINITION_BYTES
 from steps.runbooks.import_sql.reading.model import BadFile, Key, Note, NotPlain, RawStatement, Survey, key_of
 from steps.runbooks.import_sql.reading.text import Text
@@ -18,6 +18,7 @@ from steps.runbooks.import_sql.statements import Rejected, value_warnings
 _DENIED = (1044, 1045, 1095, 1142, 1143, 1227, 1370, 3948)
 _SERVER_FAILED = (-1, 1021, 1053, 2006, 2013, 2055)
 _UNUSABLE_VARIABLE = (1193, 1227)
+_VALUE_FOR_GENERATED_COLUMN = 3105
 _BEFORE_DEFINER = ("CREATE", "REPLACE", "ALTER", "UNDEFINED", "MERGE", "TEMPTABLE")
 
 
@@ -60,7 +61,11 @@ class ScriptSession:
             try:
                 self._send(self._prepared(head, name) if is_whole else head.raw.sql)
             except mysql.connector.Error as error:
-                if not is_whole or (other := self._alternative(head, name, error.errno)) is None:
+                if error.errno == _VALUE_FOR_GENERATED_COLUMN:
+                    other = self._without_generated_values(head, name)
+                else:
+                    other = self._alternative(head, name, error.errno) if is_whole else None
+                if other is None:
                     raise
                 self._send(other)
         except mysql.connector.Error as error:
@@ -118,6 +123,23 @@ class ScriptSession:
                     found.adapt(f"definer {'@'.join(account)} does not exist and is changed to the importing account")
         cursor.at = position
         return head.raw.sql if str(text) == text.sql else text.encode()
+
+    def _without_generated_values(self, head: Head, name: Name) -> bytes | None:
+        """Return an INSERT of literals with DEFAULT for the generated columns, whose values mariadb-dump writes."""
+        sql, session = head.raw.sql, head.text.session
+        if not (insert := rows.INSERT_HEAD.match(sql)):
+            return None
+        try:
+            rows.batches(sql, insert.end(), session.quoting)
+        except NotPlain:
+            return None
+        extras = {row[0].lower(): row[5] for row in query(self._connection, f"SHOW COLUMNS FROM {name.sql}")}
+        columns = [column for column, extra in extras.items() if "INVISIBLE" not in extra]
+        if insert["columns"]:
+            columns = [part.take().value.lower() for part in Text.decode(insert["columns"], session).cursor.split()]
+        generated = {at for at, column in enumerate(columns) if " GENERATED" in extras.get(column, "")}
+        self._found.adapt("values of generated columns left to the server")
+        return insert[0] + rows.with_defaults(sql[insert.end() :], generated, session.quoting)
 
     def _alternative(self, head: Head, name: Name, errno: int) -> bytes | None:
         """Return a replacement for a rejected statement, such as one in the dialect of MariaDB or MySQL 5."""

@@ -269,3 +269,12 @@ def test_export_of_mariadb_with_late_keys_can_be_imported_and_replaced(load, ser
     result = load(text, replace=True)
     assert sql(server, "TABLE shop.t") == [(1, None)] and result.aside
     assert {"system schemas", "binary logging", "accounts and privileges"} <= result.found.skipped.keys()
+
+
+def test_data_of_mariadb_may_have_values_for_generated_columns(load, server):
+    load("CREATE TABLE t (id INT PRIMARY KEY, h INT INVISIBLE, twice INT AS (id * 2), n INT DEFAULT (1 + 1));")
+    result = load("INSERT INTO `t` VALUES (1,2,7),(2,4,8); INSERT INTO t (`Twice`, id) VALUES (6, 3);")
+    assert sql(server, "TABLE shop.t") == [(1, 2, 7), (2, 4, 8), (3, 6, 2)]
+    assert "values of generated columns left to the server" in result.found.adaptations
+    with pytest.raises(StepError, match="3105"):
+        load("INSERT INTO t VALUES (4, 8, 0) ON DUPLICATE KEY UPDATE n = VALUES(n);")
