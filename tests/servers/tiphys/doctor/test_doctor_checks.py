@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from tests.help.http_server import Quiet, serving
 from tests.help.orchestration.dead_letters import letter, run
 from tests.help.s3.real import own_s3
 from tests.help.tiphys.controller_objects import MERGE, Object, deployment, put, status
@@ -360,3 +362,20 @@ def test_bus_that_loses_its_streams_is_reported(kube: Kube, name: str, jetstream
     bus = {"apiVersion": "argoproj.io/v1alpha1", "kind": "EventBus", "metadata": {"name": "default"}}
     other.create({**bus, "spec": {"jetstream": {"version": "latest", **jetstream}}})
     assert ("event-bus-storage" not in [finding.check for finding in check_cluster.event_bus(other)]) == survives
+
+
+@pytest.mark.parametrize(("limit", "checks"), [(-1, ["event-limit"]), (128 << 20, [])])
+def test_stream_without_a_limit_is_a_warning(kube, monkeypatch, limit, checks):
+    streams = [
+        {"config": {"name": "KV_runbooks", "max_bytes": -1}},
+        {"config": {"name": "default", "max_bytes": limit}},
+    ]
+
+    class Monitoring(Quiet):
+        def do_GET(self):
+            self.send_response(200)
+            self.end_headers()
+            self.wfile.write(json.dumps({"account_details": [{}, {"stream_detail": streams}]}).encode())
+
+    monkeypatch.setattr(check_events, "forward", lambda *_: serving(Monitoring))
+    assert [finding.check for finding in check_events.stream_limit(kube)] == checks
