@@ -367,13 +367,17 @@ def _wait(
     Raises:
         ToolError: Some objects are not ready within `seconds`.
     """
-    from tiphys.install import ready
+    from steps.clients.s3.gateway import NAME
+    from tiphys.install import ready, volume_owner
 
-    started_at = time.monotonic()
+    started_at, denied = time.monotonic(), None
     waiting: dict[str, str] = {}
     for waiting in ready.watch(kube, objects, seconds, settle_seconds):
         for name, reason in waiting.items():
             click.echo(f"waiting   {name}: {reason}")
+        if f"Deployment/{NAME}" in waiting and not denied and (denied := volume_owner.find_denied_gateway(kube)):
+            volume_owner.change_owner(kube, denied)
+            click.echo(f"changed   the owner of the volume {NAME}, which ignores fsGroup")
     if waiting:
         raise ToolError(
             f"not ready after {seconds:.0f} s: {', '.join(waiting)}. All objects were applied. To find the cause, "

@@ -77,7 +77,7 @@ def check(kube: Kube, image: StepImage, seconds: float = SECONDS) -> Finding:
             return Finding(CHECK, WARNING, f"{image.name} was not checked, because the cluster has no nodes")
     pod = probe_pod(image, seconds, has_account=existing.find(kube, "v1", "ServiceAccount", _ACCOUNT) is not None)
     try:
-        with _temporary(kube, pod):
+        with temporary_pod(kube, pod):
             return _watch(kube, pod, image, seconds)
     except ToolError as error:
         return Finding(CHECK, WARNING, f"{image.name} could not be checked: {error.message}")
@@ -121,7 +121,7 @@ def probe_pod(image: StepImage, seconds: float, *, has_account: bool) -> Object:
 
 
 @contextmanager
-def _temporary(kube: Kube, pod: Object) -> Iterator[None]:
+def temporary_pod(kube: Kube, pod: Object) -> Iterator[None]:
     """Create a pod, and delete it when the block ends, also on Ctrl-C or SIGTERM."""
     is_main = threading.current_thread() is threading.main_thread()
     previous = signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number)) if is_main else None

@@ -95,4 +95,8 @@ def serve(root: str, upstream: str, host: str | None = None) -> None:
 
 
 if __name__ == "__main__":
-    serve(*sys.argv[1:])
+    try:
+        serve(*sys.argv[1:])
+    except PermissionError as denied:
+        log("warning-given", message=f"Make the volume writable for the user {os.getuid()}. {denied}")
+        sys.exit(os.EX_NOPERM)

@@ -14,7 +14,8 @@ from tests.help.tiphys.helm import CHART, helm
 from tests.help.tiphys.install import MERGE, connect, install, named, small_pack, tiphys
 from tiphys.clients.s3 import bucket_of
 from tiphys.doctor import check_s3
-from tiphys.install import pack
+from tiphys.errors import ToolError
+from tiphys.install import pack, volume_owner
 
 __all__ = ["helm", "small_pack"]
 pytestmark = pytest.mark.usefixtures("small_pack")
@@ -78,6 +79,36 @@ def test_commands_reach_the_gateway_without_a_manual_forward(api, monkeypatch, t
         with bucket_of(kube.cluster) as bucket, ThreadPoolExecutor(8) as pool:
             list(pool.map(bucket.put, contents, contents.values()))
             assert list(pool.map(bucket.get, contents)) == list(contents.values())
+
+
+def test_only_the_installers_claim_is_given_to_a_denied_gateway(api, monkeypatch):
+    kube, created = connect(api, monkeypatch, "denied"), []
+    install("-n denied --kit --backup-volume 1Gi")
+    kube.create(named("v1", "Pod", "gateway", **kube.find(DEPLOYMENT)["spec"]["template"]))
+
+    def set_status(name, **status):
+        path = f"/api/v1/namespaces/denied/pods/{name}/status"
+        kube.cluster.call("PATCH", path, {"status": status}, content_type=MERGE)
+
+    def run(_kube, pod, create=kube.create):
+        create(pod)
+        created.append(pod)
+        set_status(pod["metadata"]["name"], phase="Succeeded" if len(created) == 1 else "Failed")
+
+    for code in (1, os.EX_NOPERM):
+        assert not volume_owner.find_denied_gateway(kube)
+        set_status("gateway", containerStatuses=[{"name": "proxy", "state": {"terminated": {"exitCode": code}}}])
+    gateway = volume_owner.find_denied_gateway(kube)
+    monkeypatch.setattr(type(kube), "create", run)
+    volume_owner.change_owner(kube, gateway)
+    (container,) = created[0]["spec"]["containers"]
+    assert "65532" in container["command"][-1] and container["securityContext"]["capabilities"]["add"] == ["CHOWN"]
+    with pytest.raises(ToolError, match="A pod could not"):
+        volume_owner.change_owner(kube, gateway)
+    gateway["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] = "shared"
+    with pytest.raises(ToolError, match="the claim shared ignores fsGroup"):
+        volume_owner.change_owner(kube, gateway)
+    assert len(created) == 2 and not kube.find(created[0])
 
 
 @pytest.mark.parametrize("volume", [{"size": "5Gi"}, {"existingClaim": "nfs", "image": "example.com/gateway:1"}])
