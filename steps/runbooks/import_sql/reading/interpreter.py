@@ -221,7 +221,7 @@ class Interpreter:
         tables.adapt_constraint_names(text, name, self.constraints, self.survey)
         definition, has_parents = tables.definition(text), "REFERENCES" in text.words
         if text.words.count("REFERENCES") > len(re.findall(r"CONSTRAINT \w* FOREIGN KEY \(", " ".join(text.words))):
-            raise NotPlain("a dump names each foreign key")
+            raise NotPlain("a foreign key has no name")
         options = text.cursor.rest()
         if options.skip_to("ENGINE") and options.peek(options.peek().word == "=").value.upper() != "INNODB":
             self.survey.converted.add(name)
