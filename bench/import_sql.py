@@ -1,6 +1,7 @@
 """Compares both ways of `import-sql` with the mysql client and an earlier release, and measures their peak memory.
 
-Usage: ``python bench/import_sql.py [--megabytes 1000] [--members 3] [--old CHECKOUT]``. Prints one JSON line.
+Usage: ``python bench/import_sql.py [--megabytes 1000] [--members 3] [--old CHECKOUT] [--rounds 1]``.
+Prints one JSON line. The times of a side with several rounds are means.
 Each side ends when all members have applied all rows. An import runs in its own process, and includes the upload.
 The script is the dump after one other statement. Its time includes starting a scratch server, but without an operator.
 """
@@ -14,6 +15,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -96,7 +98,8 @@ def cpu_seconds(servers: list[Server]) -> float:
 @click.option("--megabytes", default=1000)
 @click.option("--members", type=click.IntRange(1, 3), default=3)
 @click.option("--old", type=click.Path(exists=True, resolve_path=True, path_type=Path), help="A checkout with a .venv.")
-def main(megabytes: int, members: int, old: Path | None) -> None:
+@click.option("--rounds", type=click.IntRange(1), default=1, help="How often each release imports the plain dump.")
+def main(megabytes: int, members: int, old: Path | None, rounds: int) -> None:
     """Run the benchmark."""
     with (
         tempfile.TemporaryDirectory() as folder,
@@ -111,10 +114,10 @@ def main(megabytes: int, members: int, old: Path | None) -> None:
         with script.open("wb") as written, file.open("rb") as text:
             written.write(b"DO 1;\n")
             shutil.copyfileobj(text, written)
-        figures = {"megabytes": file.stat().st_size / 1e6}
+        figures = defaultdict(float, megabytes=file.stat().st_size / 1e6)
 
         @contextmanager
-        def measured(side: str) -> Iterator[None]:
+        def measured(side: str, count: int = 1) -> Iterator[None]:
             settle(target, "DROP DATABASE shop")
             for server in servers:
                 run_client(
@@ -122,8 +125,8 @@ def main(megabytes: int, members: int, old: Path | None) -> None:
                 )
             started, cpu = time.monotonic(), cpu_seconds(servers)
             yield
-            figures[f"{side}_seconds"] = settle(target) - started
-            figures[f"{side}_cpu_seconds"] = cpu_seconds(servers) - cpu
+            figures[f"{side}_seconds"] += (settle(target) - started) / count
+            figures[f"{side}_cpu_seconds"] += (cpu_seconds(servers) - cpu) / count
 
         def peak_mib(path: Path, checkout: Path | None = None, scratch: str = "") -> float:
             python = checkout / ".venv/bin/python" if checkout else sys.executable
@@ -135,11 +138,12 @@ def main(megabytes: int, members: int, old: Path | None) -> None:
 
         with measured("mysql"), file.open("rb") as text:
             run_client("mysql", target.host, stdin=text)
-        if old:
-            with measured("old"):
-                figures["old_peak_mib"] = peak_mib(file, old)
-        with measured("plain"):
-            figures["plain_peak_mib"] = peak_mib(file)
+        sides = [("old", old), ("plain", None)] if old else [("plain", None)]
+        for _ in range(rounds):
+            for side, checkout in sides:
+                with measured(side, rounds):
+                    figures[f"{side}_peak_mib"] = max(figures[f"{side}_peak_mib"], peak_mib(file, checkout))
+            sides.reverse()  # A machine that gets slower or faster then affects both sides equally.
         with measured("script"), mysql_group(Path(folder) / "scratch", [MEMBER]):
             figures["script_peak_mib"] = peak_mib(script, scratch=MEMBER)
         figures["script_to_mysql"] = figures["script_seconds"] / figures["mysql_seconds"]
