@@ -122,3 +122,10 @@ def test_restore_killed_between_indexes_records_its_phase_and_resumes(
     assert query(connection, "SELECT phase FROM tiphys.restores") == [("done",)]
     found = {str(name): value for name, value in query(connection, f"CHECKSUM TABLE {', '.join(SUMS)}")}
     assert found == SUMS
+
+
+def test_indexes_of_a_very_large_table_are_not_sorted_afterwards(connection, dump, monkeypatch, capsys):
+    monkeypatch.setattr(load_indexes, "MAX_BYTES", 0)
+    restore(dump)
+    (added,) = (line for line in "".join(capsys.readouterr()).splitlines() if "indexes-added" in line)
+    assert '"indexes": 0' in added and indexes(connection) >= DEFERRED
