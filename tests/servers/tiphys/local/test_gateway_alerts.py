@@ -39,13 +39,16 @@ def runs(kube, template):
     return kube.all("workflows", f"tiphys.dev/template={template}")
 
 
-def test_endpoint_needs_the_token_and_explains_what_it_does_not_run(gateway):
+def test_endpoint_needs_the_token_and_explains_what_it_does_not_run(gateway, kube):
     port, firing = gateway.webhook_port, payload(alert(pod="db-0"))
     assert call(port, "/alertmanager", firing, token="wrong").status == 401
     assert "expected the webhook payload" in call(port, "/alertmanager", {"cluster": "db"}).error
     resolved = call(port, "/alertmanager", payload(alert(pod="db-0", status="resolved")))
     assert resolved.status == 200 and "ignored" in resolved.json
     assert call(port, "/alertmanager", {**firing, "message": "x" * runbooks.LARGEST_ALERTS}).status == 413
+    (letter,) = eventually(lambda: kube.all("configmaps", "tiphys.dev/undelivered"))
+    kube.delete("configmaps", letter["metadata"]["name"])
+    assert "expected the webhook payload" in letter["data"]["reason"]
 
 
 def test_storm_from_grafana_starts_one_small_run(gateway, kube):
