@@ -27,7 +27,8 @@ def build() -> dict[str, Any]:
 
 
 def build_all() -> list[dict[str, Any]]:
-    return split(triggerable(), lambda runbooks: sensor(runbooks, everything=triggerable()))
+    everything = triggerable()
+    return split(everything, lambda runbooks: sensor(runbooks, everything=everything))
 
 
 def sensor(

@@ -24,7 +24,7 @@ from steps.runbooks.import_sql.reading.model import (
     Survey,
     key_of,
 )
-from steps.runbooks.import_sql.reading.rows import INSERT_HEAD, ONLY_VALUES, batches, with_defaults
+from steps.runbooks.import_sql.reading.rows import INSERT_HEAD, ONLY_VALUES, batches, column_names, with_defaults
 from steps.runbooks.import_sql.reading.text import Text, resolved
 from steps.runbooks.import_sql.reading.variables import Variables
 
@@ -166,7 +166,7 @@ class Interpreter:
         """Find the generated columns in a row. mariadb-dump writes their values, which MySQL rejects."""
         if not table.generated:
             return set()
-        names = [part.take().value.lower() for part in self._text(columns).cursor.split()] if columns else table.visible
+        names = column_names(self._text(columns)) if columns else table.visible
         return {position for position, name in enumerate(names) if name in table.generated}
 
     def _create(self, text: Text) -> list[Action]:

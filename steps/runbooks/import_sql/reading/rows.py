@@ -6,7 +6,7 @@ import re
 from functools import cache
 
 from steps.runbooks.import_sql.reading.model import MIB, NotPlain
-from steps.runbooks.import_sql.reading.text import quoted_pattern
+from steps.runbooks.import_sql.reading.text import Text, quoted_pattern
 
 MAX_ROWS_BYTES = 2 * MIB
 _NAME = rb'(?:(?:`[^`]*+`)++|"[^"\\]*+"|[\w$\x80-\xff]++)'
@@ -69,6 +69,11 @@ def batches(sql: bytes, start: int, quoting: int) -> list[tuple[int, int]]:
             ranges.append((start, found.end(1)))
             start = position
     return ranges
+
+
+def column_names(columns: Text) -> list[str]:
+    """Return the names in the column list of an INSERT statement, in lowercase."""
+    return [part.take().value.lower() for part in columns.cursor.split()]
 
 
 def with_defaults(rows: bytes, positions: set[int], quoting: int) -> bytes:

@@ -136,7 +136,7 @@ class ScriptSession:
         extras = {row[0].lower(): row[5] for row in query(self._connection, f"SHOW COLUMNS FROM {name.sql}")}
         columns = [column for column, extra in extras.items() if "INVISIBLE" not in extra]
         if insert["columns"]:
-            columns = [part.take().value.lower() for part in Text.decode(insert["columns"], session).cursor.split()]
+            columns = rows.column_names(Text.decode(insert["columns"], session))
         generated = {at for at, column in enumerate(columns) if " GENERATED" in extras.get(column, "")}
         self._found.adapt("values of generated columns left to the server")
         return insert[0] + rows.with_defaults(sql[insert.end() :], generated, session.quoting)
