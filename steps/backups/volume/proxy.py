@@ -3,13 +3,15 @@
 import asyncio
 import fcntl
 import os
+import socket
 import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, nullcontext, suppress
 from pathlib import Path
+from typing import Any
 from urllib.parse import unquote
 
-from aiohttp import ClientError, ClientSession, ClientTimeout, web
+from aiohttp import ClientError, ClientSession, ClientTimeout, TCPConnector, web
 
 from steps.backups.volume import space
 from steps.backups.volume.journal import Journal
@@ -19,6 +21,24 @@ from steps.core.log import log
 STALL_SECONDS = 30
 """Inactivity timeout of a request body, so that a vanished client does not keep its object locked."""
 _HOP_HEADERS = ("connection", "expect", "transfer-encoding")
+
+
+class _GatewaySocket(socket.socket):
+    """Discards data that versitygw no longer accepts.
+
+    versitygw rejects a request without reading its body, and resets the connection. After a failed write, asyncio would
+    close the socket without reading that response.
+    """
+
+    def send(self, data: Any, *_: Any) -> int:
+        return self.sendmsg([data])
+
+    def sendmsg(self, buffers: Any, *_: Any) -> int:
+        blocks = list(buffers)
+        try:
+            return super().sendmsg(blocks)
+        except ConnectionError:
+            return sum(map(len, blocks))
 
 
 class Proxy:
@@ -36,7 +56,8 @@ class Proxy:
         url = request.rel_url.build(scheme="http", authority=self.upstream).join(request.rel_url)
         headers = [item for item in request.headers.items() if item[0].lower() not in _HOP_HEADERS]
         body = _body(request) if request.body_exists else None
-        async with ClientSession(timeout=ClientTimeout(), auto_decompress=False) as session:
+        connector = TCPConnector(socket_factory=lambda address: _GatewaySocket(*address[:3]))
+        async with ClientSession(connector=connector, timeout=ClientTimeout(), auto_decompress=False) as session:
             try:
                 async with self._change(path, writes) if writes or method == "DELETE" else nullcontext():
                     answer = await session.request(method, url, headers=headers, data=body, allow_redirects=False)

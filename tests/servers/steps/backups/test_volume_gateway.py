@@ -105,6 +105,14 @@ def test_requests_pass_unchanged(pod):
     assert bucket.keys("") == {"large": len(content)} and not any((pod.root / "journal").iterdir())
 
 
+def test_rejection_arrives_although_the_gateway_does_not_read_the_body(tmp_path):
+    with GatewayPod(tmp_path) as pod:
+        pod.bucket.put("a", b"kept")
+        for _ in range(100):  # The gateway's reset of the connection races with the reading of its response.
+            with pytest.raises(ObjectExists):
+                pod.bucket.put_new("a", bytes(4 * MIB))
+
+
 def test_damage_to_any_unacknowledged_object_is_undone(pod, monkeypatch):
     journal, put = Journal(pod.root), pod.bucket.put_with
     for damage, position in itertools.product(DAMAGE.values(), range(6)):
