@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.catalog.listing import Backup
 from steps.backups.comparison.checksums import checksum_again
+from steps.backups.comparison.differences import compare_inventories, describe_rows
 from steps.backups.comparison.inventory import ObjectName, TableVersion, read_inventory
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
@@ -29,7 +30,6 @@ from steps.core.polling import now, poll
 from steps.core.rate_limit import RateLimiter
 from steps.core.report.text import join_names
 from steps.runbooks.verify_backup.content import READ_TIMEOUT_SECONDS
-from steps.runbooks.verify_backup.differences import compare_inventories, describe_rows
 from steps.runbooks.verify_backup.source import SourceSnapshot, choose_server, read_source, wait_until_applied
 
 LiveCluster = Callable[[], tuple[Mapping[str, str], Credentials]]

@@ -7,6 +7,7 @@ from xml.etree import ElementTree
 import pytest
 
 from steps.backups.comparison.checksums import Checksum, TableChecksums
+from steps.backups.comparison.differences import describe_rows
 from steps.backups.dump_format.columns import Column
 from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.row_reader import TableSource
@@ -14,7 +15,6 @@ from steps.backups.scratch.records import Comparison, Difference, ReplayResult, 
 from steps.core.errors import BadParameters
 from steps.orchestration.schedules.start import annotated_parameters
 from steps.runbooks.verify_backup import page
-from steps.runbooks.verify_backup.differences import describe_rows
 from steps.runbooks.verify_backup.prepare import check_comparison
 from steps.runbooks.verify_backup.report import publish
 from tests.help.runbooks.verify_results import ORDER, judged
