@@ -12,7 +12,7 @@ from steps.backups.dump_format import ddl_writer
 from steps.backups.dump_format.columns import as_text
 from steps.backups.dump_format.ddl_reader import Statement, statements
 from steps.backups.dump_format.metadata import RestorePlan
-from steps.backups.dump_format.row_reader import SESSION_SQL, TableSource
+from steps.backups.dump_format.row_reader import TableSource, set_up_session
 from steps.backups.dump_format.server_schema import (
     SYSTEM_SCHEMAS,
     SchemaInfo,
@@ -93,7 +93,7 @@ def read_inventory(connection: Connection, selection: Selection) -> Inventory:
 
     The caller must prevent concurrent DDL. This function changes session variables.
     """
-    query(connection, SESSION_SQL)
+    set_up_session(connection)
     # Use cached table statistics, which are only needed to report progress. Refreshing them would open every table.
     query(connection, "SET SESSION information_schema_stats_expiry = DEFAULT")
     catalog = read_schemas(connection, selection)
@@ -141,7 +141,7 @@ def read_versions(connection: Connection, tables: Iterable[ObjectName]) -> dict[
     case or in special characters are treated as one table when these IDs are looked up. At worst, an unchanged table
     then appears changed and is compared again in an extra snapshot.
     """
-    query(connection, SESSION_SQL)
+    set_up_session(connection)
     columns = {(as_text(schema), as_text(table)): int(total) for schema, table, total in query(connection, _COLUMNS)}
     names = {name: (name.schema, name.name) for name in tables}
     storage = read_storage(connection, names.values())
@@ -155,7 +155,7 @@ def compare_accounts(connection: Connection, plan: RestorePlan, known: Iterable[
         connection: Connection to the restored server. Its session settings are changed.
         known: Users that existed before the restore. They are not compared.
     """
-    query(connection, SESSION_SQL)
+    set_up_session(connection)
     rows = query(connection, "SELECT CAST(user AS CHAR), CAST(host AS CHAR) FROM mysql.user ORDER BY 1, 2")
     accounts = [(str(user), str(host)) for user, host in rows if user not in set(known)]
     expected, actual = (

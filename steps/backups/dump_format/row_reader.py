@@ -5,20 +5,21 @@ The server sends separate columns, and :mod:`steps.backups.dump_format.result_se
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
 from steps.backups.dump_format.columns import Column
 from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.result_set import PLAIN, Block, read_blocks
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, quoted
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, query, quoted
 
-__all__ = ["SESSION_SQL", "Block", "TableSource", "read_rows"]
+__all__ = ["SESSION_SQL", "Block", "TableSource", "read_rows", "set_up_session"]
 
 SESSION_SQL = (
     "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', time_zone = '+00:00', net_write_timeout = 1800,"
-    f" {NO_CLIENT_LIMITS}, character_set_results = 'utf8mb4', sql_quote_show_create = ON,"
-    " show_gipk_in_create_table_and_information_schema = ON"
+    f" {NO_CLIENT_LIMITS}, character_set_results = 'utf8mb4', sql_quote_show_create = ON"
+    " /*!80030 , show_gipk_in_create_table_and_information_schema = ON */"
 )
 """Session settings that `read_rows` requires on every dump connection.
 
@@ -85,3 +86,15 @@ def read_rows(connection: Connection, source: TableSource, keys: KeyRange, limit
     selected = ", ".join(column.select_sql for column in source.columns) or "''"
     sql = f"SELECT {selected} FROM {source.origin}{source.where(keys)}{source.order}{limit}"
     return read_blocks(connection, sql, [column.encoding for column in source.columns] or [PLAIN])
+
+
+def set_up_session(connection: Connection) -> None:
+    """Run `SESSION_SQL`. An account without SESSION_VARIABLES_ADMIN keeps the server's max_error_count."""
+    import mysql.connector
+
+    try:
+        query(connection, SESSION_SQL)
+    except mysql.connector.Error as error:
+        if error.errno != mysql.connector.errorcode.ER_SPECIFIC_ACCESS_DENIED_ERROR:
+            raise
+        query(connection, re.sub(r", max_error_count = \d+", "", SESSION_SQL))

@@ -90,7 +90,7 @@ class TableInfo:
         columns: All columns, including generated ones.
         key: Names of the primary key columns.
         read_order: The primary key columns if rows can be read in key order, otherwise empty.
-        has_key: Whether the table has a primary key, or a unique key on NOT NULL columns.
+        has_key: Whether the table has a primary key, or a unique key on whole NOT NULL columns.
         triggers: Trigger names, in creation order for each event and timing.
         partitions: Estimated row count of each partition, or of each subpartition if there are any.
     """
@@ -267,9 +267,10 @@ class _TableFacts:
         name = str(row[0])
         columns = [known.setdefault(column, column) for column in parse_columns(self._columns[name])]
         indexes = self._indexes[name]
-        # A unique index cannot serve as the primary key if it has a nullable column or a functional key part.
+        # A unique index cannot serve as the primary key if it has a nullable column, a prefix or a functional key part.
         # For a functional key part, the column name is NULL.
         nullable = {str(index) for index, column, null, _, _ in indexes if null == "YES" or column is None}
+        prefixed = {str(index) for index, _, _, part, _ in indexes if part and index != "PRIMARY"}
         primary = [(column, part, direction) for index, column, _, part, direction in indexes if index == "PRIMARY"]
         return TableInfo(
             schema=self.schema,
@@ -280,7 +281,7 @@ class _TableFacts:
             columns=columns,
             key=[str(column) for column, _, _ in primary],
             read_order=primary_key_of(primary, columns),
-            has_key=any(str(entry[0]) not in nullable for entry in indexes),
+            has_key=any(str(entry[0]) not in nullable | prefixed for entry in indexes),
             triggers=[str(entry[0]) for entry in self._triggers[name]],
             partitions={str(part): int(count or 0) for part, count in self._partitions[name]},
         )

@@ -14,15 +14,15 @@ from __future__ import annotations
 import json
 import re
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from steps.backups.dump_format.row_reader import SESSION_SQL
-from steps.backups.dumping.watchdog import mark_sessions, watch_snapshot
+from steps.backups.dump_format.row_reader import set_up_session
+from steps.backups.dumping.watchdog import SnapshotLost, mark_sessions, watch_snapshot
 from steps.clients.mysql.connection import Connection, Credentials, query, session
 from steps.core.errors import Temporary
 from steps.core.log import log
@@ -44,6 +44,13 @@ IDLE_TIMEOUT_SECONDS = 900
 If the step's node is lost, this timeout releases the lock. Otherwise the lock would block DDL, and therefore a
 secondary's applier, until TCP keepalive expires after two hours. The timeout is long enough for the step to finish
 retrying a failed S3 write without losing the lock.
+"""
+
+
+_BEGIN = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY"
+_COMMITTING = """
+SELECT @@global.gtid_owned <> '' OR IF(@@gtid_mode = 'ON', 0, (SELECT variable_value > 0
+  FROM performance_schema.global_status WHERE variable_name = 'Ongoing_anonymous_transaction_count'))
 """
 
 
@@ -74,6 +81,7 @@ class Snapshot:
         begin: Time of the snapshot.
         partial_revokes: Value of the server's partial_revokes variable.
         locked_at: `time.monotonic()` when the instance lock was granted.
+        has_changed: For a snapshot without that lock, returns whether DDL has changed the definitions.
     """
 
     control: Connection
@@ -88,6 +96,7 @@ class Snapshot:
     begin: datetime
     partial_revokes: bool
     locked_at: float = 0.0
+    has_changed: Callable[[], bool] | None = None
 
     def check(self) -> None:
         """Raise Temporary if the connection that held the instance lock was lost."""
@@ -100,10 +109,13 @@ class Snapshot:
         """Release the instance lock early. The readers keep their snapshot, but DDL can then change their tables.
 
         Raises:
-            Temporary: The lock had already been lost.
+            Temporary: The lock had already been lost, or there was none and DDL has run.
         """
         self.check()
-        query(self.control, "UNLOCK INSTANCE")
+        if self.has_changed is None:
+            query(self.control, "UNLOCK INSTANCE")
+        elif self.has_changed():
+            raise SnapshotLost("DDL ran while the definitions were read. Pause the schema changes, and try again.")
 
 
 class LogStatus(NamedTuple):
@@ -124,6 +136,7 @@ def take_snapshot(
     what: str,
     lock_timeout: float = LOCK_TIMEOUT_SECONDS,
     watch: bool = False,
+    definitions: Callable[[Connection], object] | None = None,
 ) -> Iterator[Snapshot]:
     """Hold a consistent snapshot of a server until the block ends.
 
@@ -133,6 +146,8 @@ def take_snapshot(
         what: Name of the server, for messages.
         lock_timeout: Seconds to wait for running DDL.
         watch: Whether to end the snapshot with `SnapshotLost` if it blocks the server. Set it for a live cluster.
+        definitions: Returns a value that DDL changes. It replaces the instance lock, so that the account needs only
+            REPLICATION CLIENT. Call `Snapshot.unlock` after reading the definitions, to check them.
 
     Raises:
         Temporary: The server is unreachable, DDL blocked the instance lock, or there was no gap between commits.
@@ -143,7 +158,7 @@ def take_snapshot(
             connection = stack.enter_context(
                 session(address, port, credentials, what=what, read_timeout=READ_TIMEOUT_SECONDS, timeout=10)
             )
-            query(connection, SESSION_SQL)
+            set_up_session(connection)
             return connection
 
         control = connect()
@@ -157,9 +172,13 @@ def take_snapshot(
         )[0]
         if watch:
             stack.enter_context(watch_snapshot(address, port, credentials, what, mark_sessions([control, *workers])))
-        lock_instance(control, lock_timeout, what)
+        if definitions:
+            before = definitions(control)
+        else:
+            lock_instance(control, lock_timeout, what)
         locked_at = time.monotonic()
-        status = _begin_between_commits(control, workers, what, exact=has_exact_log_status(str(version)))
+        exact = has_exact_log_status(str(version))
+        status = _begin_between_commits(control, workers, what, exact=exact, is_locked=not definitions)
         yield Snapshot(
             control=control,
             readers=workers,
@@ -173,6 +192,7 @@ def take_snapshot(
             begin=datetime.now(UTC),
             partial_revokes=bool(partial_revokes),
             locked_at=locked_at,
+            has_changed=(lambda: definitions(control) != before) if definitions else None,
         )
 
 
@@ -191,11 +211,27 @@ def _read_log_status(control: Connection) -> LogStatus:
     return LogStatus(gtids, str(status.get("binary_log_file", "")), int(status.get("binary_log_position", 0)))
 
 
+def binlog_status_sql(connection: Connection) -> str:
+    """Return the statement that shows the file, the position, the two filters and the GTID set of the binary log."""
+    return "SHOW BINARY LOG STATUS" if (connection.server_version or ()) >= (8, 2) else "SHOW MASTER STATUS"
+
+
 def _begin(worker: Connection) -> None:
-    query(worker, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
+    query(worker, _BEGIN)
 
 
-def _begin_between_commits(control: Connection, workers: list[Connection], what: str, *, exact: bool) -> LogStatus:
+def _begin_in_one_request(worker: Connection) -> LogStatus | None:
+    """Start a snapshot, and return its position if that is exact. The gap can be shorter than a network round trip."""
+    status = binlog_status_sql(worker)
+    with closing(worker.cursor()) as cursor:
+        cursor.execute(f"{status}; {_COMMITTING}; {_BEGIN}; {status}")
+        [before], [(committing,)], _, [after] = (rows for _, rows in cursor.fetchsets())
+    return LogStatus(before[4].replace("\n", ""), *before[:2]) if committing == 0 and before == after else None
+
+
+def _begin_between_commits(
+    control: Connection, workers: list[Connection], what: str, *, exact: bool, is_locked: bool = True
+) -> LogStatus:
     """Start all snapshot transactions in a gap between commits, and return the log status at that point.
 
     A transaction is written to the binary log before it becomes visible. The snapshots are therefore identical under
@@ -216,6 +252,10 @@ def _begin_between_commits(control: Connection, workers: list[Connection], what:
                     used=len(workers),
                     reason=f"{what} commits too frequently to synchronize more connections",
                 )
+            if not is_locked:
+                if len(found := set(pool.map(_begin_in_one_request, workers))) == 1 and (status := found.pop()):
+                    return status
+                continue
             before = _read_log_status(control)
             # If `gtid_owned` is empty, every transaction in the binary log has also been committed.
             if exact or not query(control, "SELECT @@global.gtid_owned")[0][0]:
@@ -224,7 +264,7 @@ def _begin_between_commits(control: Connection, workers: list[Connection], what:
                     return before
     raise ServerBusy(
         f"{what} commits too frequently: no consistent snapshot could be taken in {GAP_SECONDS:.0f} s",
-        ". Back up from a secondary (server=secondary), or when the write load is lower.",
+        f". {'Back up from a secondary (server=secondary), or' if is_locked else 'Try'} when the write load is lower.",
     )
 
 

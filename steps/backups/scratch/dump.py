@@ -1,9 +1,12 @@
-"""The temporary dump that carries tables between a scratch server and a live cluster."""
+"""The temporary dump that carries tables between another server and a live cluster."""
 
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, replace
+from functools import partial
 from typing import ClassVar
 
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
@@ -12,12 +15,15 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
 from steps.backups.dumping.dump import DumpOptions, write_dump
 from steps.backups.dumping.memory import BYTES_PER_CHUNK, MEMORY_MIB, plan_memory
-from steps.backups.dumping.snapshot import take_snapshot
+from steps.backups.dumping.snapshot import Snapshot, take_snapshot
 from steps.backups.encryption import Keyring
 from steps.backups.loading.rows import Target
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import abort_upload, delete_objects, list_uploads
 from steps.core.log import log
+
+TakeSnapshot = Callable[[int], AbstractContextManager[Snapshot]]
+"""Takes a snapshot with the given number of readers."""
 
 
 @dataclass(frozen=True)
@@ -46,19 +52,23 @@ class RunDump:
         return bool(self.bucket.keys(self.prefix + MANIFEST))
 
     def write_tables(self, server: Target, selection: Selection, cluster: str = "", live: bool = False) -> None:
-        """Dump the requested tables, encrypted like a backup. The files of an interrupted attempt are deleted first."""
+        """Dump the requested tables of a scratch server or a primary."""
+        subject = "the primary" if live else "the scratch server"
+        take = partial(take_snapshot, server.host, server.port, server.credentials, what=subject, watch=live)
+        self.write_snapshot(take, selection, subject, cluster)
+
+    def write_snapshot(
+        self, take: TakeSnapshot, selection: Selection, subject: str, cluster: str = "", *, allow_ddl: bool = False
+    ) -> Snapshot:
+        """Dump a snapshot, encrypted like a backup. The files of an interrupted attempt are deleted first."""
         self.delete()
         budget = plan_memory(MEMORY_MIB - self.reserved_mib, 4)
         self.bucket.part_bytes = budget.part_bytes
-        subject = "the primary" if live else "the scratch server"
-        keyring = Keyring.read(os.environ)
-        options = DumpOptions(
-            self._name, cluster, self.namespace, subject, selection, frozenset(), BYTES_PER_CHUNK, keyring=keyring
-        )
-        with take_snapshot(
-            server.host, server.port, server.credentials, budget.readers, what=subject, watch=live
-        ) as snapshot:
+        options = DumpOptions(self._name, cluster, self.namespace, subject, selection, frozenset(), BYTES_PER_CHUNK)
+        options = replace(options, keyring=Keyring.read(os.environ), allow_ddl=allow_ddl)
+        with take(budget.readers) as snapshot:
             write_dump(self.bucket, self.prefix, snapshot, options, sealed=True)
+        return snapshot
 
     def delete(self) -> None:
         if keys := self.bucket.keys(self.prefix):
