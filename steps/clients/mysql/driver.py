@@ -61,7 +61,7 @@ class _VerifyingSocket(MySQLTCPSocket):
         self._trust, self._is_router = trust, is_router
 
     def build_ssl_context(self, *_: Any, **__: Any) -> ssl.SSLContext:
-        return verifying_context(self._trust.authority)
+        return verifying_context(self._trust.authority, bool(self._trust.host))
 
     def switch_to_ssl(self, ssl_context: Any, host: str) -> None:
         trust = self._trust
@@ -78,7 +78,7 @@ class _VerifyingSocket(MySQLTCPSocket):
         assert isinstance(self.sock, ssl.SSLSocket)
         certificate = self.sock.getpeercert() or {}
         # Skip the host name check for Routers, because the operator allows any name in their certificates.
-        if not self._is_router and not trust.names_a_server(certificate):
+        if not self._is_router and not trust.host and not trust.names_a_server(certificate):
             raise self.rejection(
                 f"has a certificate for {', '.join(host_names(certificate)) or 'no host name'}, not for "
                 f"*.{trust.service.replace('{domain}', 'DOMAIN')}"
@@ -91,6 +91,8 @@ class _VerifyingSocket(MySQLTCPSocket):
             f"{SETTING} is on, and the {peer} at {self.address} {problem}. Check the certificate in the Secret that "
             f"spec.{field} of {self._trust.cluster} names."
         )
+        if self._trust.host:
+            message = f"The server {problem}. Check host and ca.crt in Secret {self._trust.secret}."
         _log_once(message)
         return InterfaceError(message, errno=NOT_VERIFIED)
 

@@ -37,12 +37,14 @@ class Trust:
         secret: Name of the Secret that contains the CA.
         authority: The CA certificates in PEM format.
         service: DNS name of the servers' headless Service. "{domain}" stands for the Kubernetes cluster's domain.
+        host: For a server that is not part of a cluster, the name or address that its certificate must have.
     """
 
     cluster: str
     secret: str
     authority: str = field(repr=False)
     service: str
+    host: str = ""
 
     def names_a_server(self, certificate: Mapping[str, Any]) -> bool:
         """Return whether a certificate is valid for the DNS name of any of the cluster's server pods.
@@ -62,11 +64,11 @@ def host_names(certificate: Mapping[str, Any]) -> list[str]:
 
 
 @functools.cache
-def verifying_context(authority: str) -> ssl.SSLContext:
+def verifying_context(authority: str, check_hostname: bool = False) -> ssl.SSLContext:
     """Return the shared TLS context that trusts these PEM certificates and none of the system's."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    # Steps connect by IP address, so the built-in host name check would fail. Use `Trust.names_a_server` instead.
-    context.check_hostname = False
+    # Steps connect to members by IP address, so `Trust.names_a_server` checks their names instead.
+    context.check_hostname = check_hostname
     # Accept an intermediate CA as the trust anchor, because the cluster's CA is not necessarily a root CA.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     context.load_verify_locations(cadata=authority)
