@@ -26,14 +26,17 @@ MEMBER = f"{own_subnet(98)}.1"
 THREE = [f"{own_subnet(98)}.{number}" for number in (11, 12, 13)]
 """Addresses of the servers of the fixture `group`. The first one is the primary."""
 
-SETTINGS = """
+REDO_LOG = "64M" if "PYTEST_VERSION" in os.environ else "256M"
+"""Smaller for tests than for benchmarks, because the files of about twenty servers are in memory at once."""
+
+SETTINGS = f"""
 [mysqld]
 mysqlx=OFF
 skip-name-resolve
 gtid_mode=ON
 enforce_gtid_consistency=ON
 innodb_buffer_pool_size=128M
-innodb_redo_log_capacity=256M
+innodb_redo_log_capacity={REDO_LOG}
 innodb_log_buffer_size=8M
 # A killed server loses nothing with these settings; only a crash of the machine would.
 innodb_flush_log_at_trx_commit=2
@@ -70,17 +73,18 @@ FORGET = f"DELETE FROM {SCHEMA}.instances WHERE mysql_server_uuid = %s"
 class Server:
     """A mysqld process that a test can start, stop and kill."""
 
-    def __init__(self, folder: Path, address: str, server_id: int, ports: list[int], port: int) -> None:
+    def __init__(self, folder: Path, address: str, server_id: int, ports: list[int], port: int, mysql=None) -> None:
+        self.mysql = mysql
         self.folder, self.address, self.server_id = folder, address, server_id
         self.seeds = ",".join(f"127.0.0.1:{each}" for each in ports)
         self.group_port = port
         self.process: subprocess.Popen[bytes] | None = None
         self.metadata_layout: list[tuple[Any, ...]] | None = None
-        mysql_packages.copy_data(folder / "data")
+        mysql_packages.copy_data(folder / "data", mysql)
         (folder / "my.cnf").write_text(SETTINGS)
 
     def start(self) -> None:
-        mysql = mysql_packages.find()
+        mysql = self.mysql or mysql_packages.find()
         config = self.folder / "my.cnf"
         config.write_text(mysql.option_defaults + config.read_text().removeprefix(mysql.option_defaults))
         options = [

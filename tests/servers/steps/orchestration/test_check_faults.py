@@ -34,7 +34,7 @@ from steps.orchestration.inspection.examine import inspect_cluster
 from tests.help.drills.journal import make_book
 from tests.help.local.apiserver import object_of
 from tests.help.local.platform import own_subnet
-from tests.help.mysql.group import ROOT, Server, mysql_group
+from tests.help.mysql.group import REDO_LOG, ROOT, Server, mysql_group
 from tests.help.waiting import eventually
 
 NET = own_subnet(89)
@@ -362,7 +362,7 @@ FAULTS = [
     Fault(
         "claim too small",
         lambda w: patched(
-            w, "persistentvolumeclaims", "datadir-demo-2", capacity("256Mi"), {"status": {"capacity": None}}, "status"
+            w, "persistentvolumeclaims", "datadir-demo-2", capacity(REDO_LOG), {"status": {"capacity": None}}, "status"
         ),
         "volume claims",
         "storage",
