@@ -75,6 +75,7 @@ nav:
       - restore.md
       - physical-restore.md
       - import.md
+      - migrate-in.md
       - point-in-time.md
       - advice.md
       - auto-repair.md

@@ -234,6 +234,7 @@
       NetworkPolicy, the drill that created it.
     tiphys.dev/rollback: A key in a cluster lock's state. The lock must not be released without your runbook's rollback.
     tiphys.dev/topology: An annotation that records multi-primary mode, which can outlast its run.
+    tiphys.dev/move: An annotation with the state of a [move from a running server](migrate-in.md).
     tiphys.dev/seen-primary: An annotation with the primary that the last hourly check found.
     tiphys.dev/account: An annotation on a Secret of `create-database`, with its cluster and user.
     tiphys.dev/unfinished: An annotation on a Secret of `create-database` until MySQL has its password.

@@ -39,6 +39,7 @@ resources:
   - workflows/check-cluster.yaml
   - workflows/compare-members.yaml
   - workflows/create-database.yaml
+  - workflows/cut-over.yaml
   - workflows/daily-prune-backups.yaml
   - workflows/deploy-cluster.yaml
   - workflows/dispatch-alerts.yaml
@@ -49,6 +50,7 @@ resources:
   - workflows/import-sql.yaml
   - workflows/incident-report.yaml
   - workflows/load-sample-data.yaml
+  - workflows/migrate-in.yaml
   - workflows/nightly-backup.yaml
   - workflows/node-drain-drill.yaml
   - workflows/notify-test.yaml

@@ -86,6 +86,7 @@ class Declaration:
             handler, which calls `rollback` and releases the lock after a failure.
         work_tables: Whether a run writes test rows or work tables, which that exit handler must remove.
         cures: Whether it can be one step towards the end of an incident, so that the diagnosis follows its success.
+        during_move: Whether it may change data or disrupt servers while the cluster moves in from another server.
     """
 
     name: str
@@ -105,6 +106,7 @@ class Declaration:
     cluster_lock: bool = False
     work_tables: bool = False
     cures: bool = False
+    during_move: bool = False
 
     @property
     def needs_approval(self) -> bool:

@@ -11,6 +11,7 @@ from steps.cluster.cluster_set import ClusterSet
 from steps.cluster.credentials import root_credentials
 from steps.cluster.divergence import MemberComparison, compare_members
 from steps.cluster.locks.cluster_lock import ClusterLock, locked_message, read
+from steps.cluster.migration.record import move_refusals
 from steps.cluster.policy.declared import read_declarations
 from steps.cluster.policy.production import is_production
 from steps.cluster.policy.settings import SETTINGS
@@ -166,7 +167,7 @@ def read_facts(
         routers_wanted=resource.router_count,
         lock=read(resource),
         allow_outage=allow_outage,
-        pending=snapshot.pending.reasons(),
+        pending=[*snapshot.pending.reasons(), *move_refusals(resource, changes_data=False)[0]],
         comparison=compare_members(snapshot.topology, credentials),
         declared_refusal=declarations.drill_refusal(cluster),
         cluster_set=snapshot.cluster_set,

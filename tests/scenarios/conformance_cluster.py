@@ -82,6 +82,8 @@ class Subject:
         if self.kube.find_cluster(self.name):
             self.kube.delete("innodbclusters", self.name)
         wait_for(lambda: not self.kube.servers(self.name) + self.kube.routers(self.name), "the pods to be deleted")
+        for claim in self.kube.all("persistentvolumeclaims", f"mysql.oracle.com/cluster={self.name}"):
+            self.kube.delete("persistentvolumeclaims", name_of(claim))
 
     def wait_until_healthy(self):
         group = wait_until_healthy(self.platform, self.name, 600)

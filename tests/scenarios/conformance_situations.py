@@ -7,12 +7,16 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 
 from steps.backups.binlogs.replay.channel import executed
+from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import query
 from steps.cluster.operator.names import data_claim
 from steps.cluster.operator.resources import server_resources
+from tests.help.local.apiserver import object_of
 from tests.help.local.damage import crash
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.moving_shop import open_shop, repeating, secret_of, source_server, sql
 from tests.scenarios.conformance_cluster import Subject
-from tests.scenarios.platform_run import wait_for
+from tests.scenarios.platform_run import UNSYNCED, wait_for
 from tests.scenarios.shop_writers import connect
 from tiphys.local.mysql.packages import find
 
@@ -100,6 +104,35 @@ def import_sql(subject, cleanup):
     subject.bucket.put(key := f"imports/{schema}.sql", script.encode())
     cleanup.callback(subject.bucket.delete, key)
     return Situation({"file": key, "schema": schema}, has_all_rows(subject, f"{schema}.t"))
+
+
+def migrate_in(subject, cleanup):
+    """Start a source, and deploy another cluster, because the shared one has data."""
+    new = deploy_cluster(subject, cleanup).subject
+    deployment = new.platform.submit("deploy-cluster", cluster=new.name, servers=1, routers=1, mycnf=UNSYNCED)
+    source = cleanup.enter_context(source_server(new.platform.home / f"source-of-{new.name}", f"{own_subnet(61)}.9"))
+    open_shop(source)
+    sql(source, f"INSERT INTO shop.ledger (id) VALUES {VALUES}")
+    new.kube.create("secrets", object_of("Secret", secret := f"{new.name}-source", stringData=secret_of(source)))
+    cleanup.callback(new.kube.delete, "secrets", secret)
+    assert new.ended(deployment).phase == "Succeeded"
+    return Situation({"source": secret}, has_all_rows(new, "shop.ledger"), subject=new)
+
+
+def cut_over(subject, cleanup):
+    """Start a move, and approve every cut-over of it."""
+    move = migrate_in(subject, cleanup)
+    new = move.subject
+    new.platform.succeeds("migrate-in", cluster=new.name, **move.parameters)
+
+    def approve():
+        for run in new.kube.all("workflows", "workflows.argoproj.io/phase=Running"):
+            if name_of(run).startswith("cut-over-") and "Suspend" in str(run["status"].get("nodes")):
+                new.platform.tiphys("resume", name_of(run), "-p", "approve=YES")
+
+    cleanup.enter_context(repeating(approve, 2))
+    is_open = all_report(new, "SELECT account_locked FROM mysql.user WHERE user = 'app'", "N")
+    return Situation({}, is_open, reverts=False, subject=new)
 
 
 def prune_backups(subject, _):
@@ -194,10 +227,12 @@ def upgrade_cluster(subject, _):
 
 SITUATIONS = {
     "create-database": create_database,
+    "cut-over": cut_over,
     "deploy-cluster": deploy_cluster,
     "failover-drill": lambda *_: Situation({"fault": "partition", "hold-seconds": 15, **QUICK_DRILL}),
     "game-day": lambda *_: Situation({"drills": "switchover:max-write-downtime-seconds=300"}),
     "import-sql": import_sql,
+    "migrate-in": migrate_in,
     "node-drain-drill": lambda *_: Situation({"hold-seconds": 1, **QUICK_DRILL}),
     "prune-backups": prune_backups,
     "purge-binlogs": purge_binlogs,

@@ -56,6 +56,7 @@ LONGEST = (
     "one_member-1",
     "one_member-2",
     "second_server",
+    "moves",
     "test_check_faults",
     "test_drill_abort",
     "test_operator_quorum_servers",
@@ -71,6 +72,8 @@ def pytest_configure() -> None:
 
 def group_of(path: Path, fixtures: set[str]) -> str:
     """Return the xdist group of a test file. The files of a group run on one worker, in a fixed order."""
+    if path.parent.name == "moves":
+        return "moves"  # In parallel, these files would need memory for eight more servers.
     if "three_members" in fixtures:
         return "three_members"
     if "one_member" in fixtures:

@@ -30,6 +30,7 @@ class Row:
         unknown: Names of the fields that could not be read. In any other field, None means that nothing was found.
         notes: Explanations for unknown values and for problems.
         next_backup: The next time of the cluster's own backup schedule, if it has one.
+        move: The phase and the last recorded lag of a move from another server.
     """
 
     namespace: str
@@ -42,6 +43,7 @@ class Row:
     unknown: set[str] = field(default_factory=set)
     notes: list[str] = field(default_factory=list)
     next_backup: datetime | None = None
+    move: dict[str, Any] | None = None
 
     def mark_unknown(self, reason: object, *fields: str) -> None:
         self.unknown.update(fields)
@@ -63,6 +65,7 @@ class Row:
             **{name: UNKNOWN if name in self.unknown else value for name, value in details.items()},
             "notes": list(dict.fromkeys(self.notes)),
             **({"next_backup": _iso(self.next_backup)} if self.next_backup else {}),
+            **({"move": self.move} if self.move else {}),
         }
 
 

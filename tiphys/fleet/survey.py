@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 from steps.clients.kube.api import Object
 from steps.cluster.health.declared import judge_declaration
 from steps.cluster.health.finding import OK, UNKNOWN
+from steps.cluster.migration.record import Phase, active_move
 from steps.cluster.policy.backup_schedule import schedule_of
 from steps.cluster.policy.declared import CONFIG_MAP
 from steps.cluster.resource import Cluster as InnoDBCluster
@@ -85,6 +86,10 @@ def _row(namespace: Namespace, name: str, resource: Object | None, buckets: Buck
         row.notes += [finding.seen for finding in judge_declaration(namespace.declarations, InnoDBCluster(resource))]
         if schedule := schedule_of(namespace.declarations.apply(InnoDBCluster(resource))):
             row.next_backup = next(schedule.times(now))
+        if move := active_move(InnoDBCluster(resource)):
+            is_measured = move.phase == Phase.FOLLOWING and move.status
+            row.move = {"phase": move.phase, "lag": move.lag if is_measured else None, "at": move.status_at or None}
+            row.notes.append(f"{move.status}, as of {move.status_at}" if is_measured else f"its move is {move.phase}")
     if isinstance(namespace.runs, str):
         row.mark_unknown(namespace.runs, "drill")
     row.drill = last_drill(name, runs)

@@ -11,14 +11,14 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from steps.backups.binlogs.replay.channel import remove_channel
 from steps.backups.loading.rows import Target
 from steps.backups.loading.temporary_settings import describe_undo, put_back
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.cluster.client import Kube
-from steps.cluster.restores.recovery import CHANNEL, has_channel, read_recovery
+from steps.cluster.migration.status import CHANNEL as MOVE_CHANNEL
+from steps.cluster.restores.recovery import CHANNEL, has_channel, read_recovery, remove_channel
 from steps.cluster.topology import Topology, read_topology, server_addresses
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
@@ -36,7 +36,7 @@ RESTART_SECONDS = 300.0
 
 
 def release_servers(kube: Kube, topology: Topology, credentials: Credentials) -> None:
-    """Remove the recovery's replication channel from each reachable server that is outside the group.
+    """Remove the channel of a recovery or a move from each reachable server that is outside the group.
 
     The operator is then notified, so that it tries again to rejoin the server.
     """
@@ -85,9 +85,10 @@ def clean_up_servers(kube: Kube, cluster: str, primary: Target) -> None:
 def _release(kube: Kube, pod: Object, credentials: Credentials) -> None:
     name = name_of(pod)
     with session(server_addresses([pod])[name], SERVER_PORT, credentials, what=name) as connection:
-        if has_channel(connection):
+        if channels := [each for each in (CHANNEL, MOVE_CHANNEL) if has_channel(connection, each)]:
             _annotate(kube, name, PENDING)
-            remove_channel(connection)
+            for channel in channels:
+                remove_channel(connection, channel)
         elif (pod["metadata"].get("annotations") or {}).get(ANNOTATION) != PENDING:
             return
     log("recovery-channel-removed", pod=name)

@@ -10,11 +10,11 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import TypeVar
 
-from steps.backups.binlogs.replay.channel import executed, remove_channel
+from steps.backups.binlogs.replay.channel import executed
 from steps.backups.dump_format.source_settings import read_variables
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query
-from steps.cluster.restores.recovery import RecoveryState
+from steps.cluster.restores.recovery import RecoveryState, remove_channel
 from steps.cluster.topology import query_view
 from steps.core.errors import Temporary
 from steps.core.log import log

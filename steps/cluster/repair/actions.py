@@ -12,12 +12,14 @@ from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.client import Kube
+from steps.cluster.migration.status import CHANNEL as MOVE_CHANNEL
 from steps.cluster.repair.lockout import reset_lockouts
 from steps.cluster.repair.plan import Action, Kind
 from steps.cluster.repair.pods import FINALIZERS
 from steps.cluster.repair.registration import register
 from steps.cluster.repair.state import Survey
 from steps.cluster.repair.survey import BOOTSTRAP, FORCE_MEMBERS
+from steps.cluster.restores.recovery import remove_channel
 from steps.core.errors import Temporary
 
 STATEMENT_SECONDS = 180.0
@@ -38,6 +40,8 @@ def take(kube: Kube, credentials: Credentials, survey: Survey, action: Action) -
         status = survey.servers[action.pod]
         if query(connection, "SELECT @@server_uuid")[0][0] != status.uuid:
             raise Temporary(f"The address of {action.pod} now belongs to another server.")
+        if status.has_move_channel and action.kind in (Kind.BOOTSTRAP, Kind.REJOIN):
+            remove_channel(connection, MOVE_CHANNEL)
         match action.kind:
             case Kind.RESET:
                 reset_variables(connection)

@@ -28,7 +28,7 @@ def find_errant(survey: Survey, pod: str) -> GtidSet:
         return survey.late_writes
     # Transactions that all servers have, such as those of the operator's setup, cannot spread any further.
     shared = status.executed
-    errant = status.executed - with_uuids(status.executed, status.group_uuids)
+    errant = status.executed - with_uuids(status.executed, {*status.group_uuids, *survey.move_uuids})
     for other in others:
         shared &= other.held
         # A replication channel runs on the primary, so a second server can only have its transactions from the group.

@@ -450,7 +450,7 @@ def _known_losses(survey: Survey, source: str, outside: list[str]) -> list[str]:
 
 def _operator_can_finish(survey: Survey) -> bool:
     servers = survey.servers.values()
-    if survey.absent or any(status.channels or not status.single_primary for status in servers):
+    if survey.absent or any(each.channels or each.has_move_channel or not each.single_primary for each in servers):
         return False
     return min(status.uptime for status in servers) < OPERATOR_SECONDS
 

@@ -35,6 +35,7 @@ class Status:
         later_lockouts: The same for a server that is not ONLINE. They stay set until it is.
         lock_holders: Sessions whose explicit locks block the applier or all writes.
         channel_errors: The error number of each broken channel in `channels`.
+        has_move_channel: Whether it has the channel of `migrate-in`, which a repair may remove.
     """
 
     view: View
@@ -61,6 +62,7 @@ class Status:
     lock_holders: tuple[int, ...] = ()
     is_cloning: bool = False
     channel_errors: Mapping[str, int] = field(default_factory=dict)
+    has_move_channel: bool = False
 
     @property
     def backlog(self) -> int:
@@ -130,6 +132,7 @@ class Survey:
         multi_primary: Whether the cluster is meant to be in multi-primary mode.
         archived: The transactions in the binlog archive, or None if there is no archive or it was not read.
         late_writes: If only one server with data responds, its own transactions after the last one of the group.
+        move_uuids: The UUIDs of the transactions that the group has received from the source of a move.
     """
 
     cluster: str
@@ -141,6 +144,7 @@ class Survey:
     multi_primary: bool = False
     archived: GtidSet | None = None
     late_writes: GtidSet = field(default_factory=GtidSet)
+    move_uuids: tuple[str, ...] = ()
 
     @property
     def server_uuids(self) -> set[str]:

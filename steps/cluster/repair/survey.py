@@ -19,6 +19,8 @@ from steps.cluster.divergence import compare_members
 from steps.cluster.health.read_outage import REJECTING_SQL, STUCK_SECONDS
 from steps.cluster.locks import multi_primary
 from steps.cluster.login import router_login
+from steps.cluster.migration.record import last_move
+from steps.cluster.migration.status import CHANNEL as MOVE_CHANNEL
 from steps.cluster.operator.registered import INSTANCES_SQL
 from steps.cluster.repair.errant import with_uuids
 from steps.cluster.repair.lockout import LOCK_TIMEOUT, read_lockouts, try_write
@@ -114,6 +116,7 @@ class Surveyor:
             nodes_ready=nodes is not None and not any(nodes.values()),
             multi_primary=multi_primary.read(resource) is not None,
             archived=self._archived,
+            move_uuids=(move.id, move.server) if (move := last_move(resource)) else (),
         )
         return self._with_comparisons(survey)
 
@@ -194,6 +197,7 @@ def read_status(connection: Connection, pods: Collection[str], write: Callable[[
         hosts = [re.split("[.:]", name)[0] for name in names]
         registered[str(uuid)] = next((host for host in hosts if host in pods), "")
     is_alone = len(view.group) == 1
+    has_move_channel = channels.pop(MOVE_CHANNEL, None) is not None
     own_channels = tuple(sorted(name for name in channels if not name.startswith("group_replication_")))
     errors = query(connection, _CHANNEL_ERRORS) if own_channels else []
     commit_seconds = query(connection, _COMMIT_SECONDS)[0][0]
@@ -209,6 +213,7 @@ def read_status(connection: Connection, pods: Collection[str], write: Callable[[
         registered=registered,
         cluster_set=read_cluster_set(connection),
         channels=own_channels,
+        has_move_channel=has_move_channel,
         leftovers=tuple(name for name in (BOOTSTRAP, FORCE_MEMBERS) if variables.get(name) not in (None, "", "OFF")),
         busy=str(busy[0][0]) if busy else "",
         commits_hang=is_alone and commit_seconds >= HANG_SECONDS and not waits_for_space,

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.cluster.client import Kube
+from steps.cluster.migration.record import active_move
+from steps.cluster.migration.status import CHANNEL as MOVE_CHANNEL
+from steps.cluster.restores.recovery import remove_channel
 from steps.cluster.topology import read_topology
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import Refused, StepError, Temporary
@@ -48,6 +51,8 @@ def move_primary(
     with session(
         topology.primary.address, SERVER_PORT, credentials, what=f"primary {topology.primary.pod}", read_timeout=timeout
     ) as connection:
+        if active_move(snapshot.cluster):
+            remove_channel(connection, MOVE_CHANNEL)  # It would block the switch. migrate-in can create it again.
         limit = [] if running_seconds is None else [running_seconds]
         function = "group_replication_set_as_primary(%s, %s)" if limit else "group_replication_set_as_primary(%s)"
         query(connection, f"SELECT {function}", [new_primary.id, *limit])

@@ -60,5 +60,15 @@ def read_recovery(connection: Connection) -> RecoveryState | None:
     return RecoveryState(**json.loads(rows[0][0])) if rows else None
 
 
-def has_channel(connection: Connection) -> bool:
-    return bool(query(connection, f"SELECT 1 FROM performance_schema.replication_connection_status {OF_CHANNEL}"))
+def has_channel(connection: Connection, name: str = CHANNEL) -> bool:
+    return (name,) in query(connection, "SELECT channel_name FROM performance_schema.replication_connection_status")
+
+
+def remove_channel(connection: Connection, name: str = CHANNEL) -> None:
+    """Remove a replication channel and its relay logs.
+
+    MySQL Shell refuses to add a server to a cluster if the server has an unknown channel.
+    """
+    if has_channel(connection, name):
+        query(connection, f"STOP REPLICA FOR CHANNEL '{name}'")
+        query(connection, f"RESET REPLICA ALL FOR CHANNEL '{name}'")

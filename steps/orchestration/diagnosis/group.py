@@ -94,6 +94,8 @@ def outsider_advice(survey: Survey, plan: Plan, resources: Resources, namespace:
             return [*first, rebuild_advice(survey.cluster, replace(each, reason=resources.absent[each.pod]))]
         if status.channels or status.peers:
             return [then_check("Remove that cause", reason, survey.cluster, namespace)]
+        if status.has_move_channel and survey.move_uuids:
+            return [submit("reap-once", f"The operator refuses {each.pod} until the channel of the move is removed.")]
         is_new = status.uptime < 60 * OVERDUE_MINUTES and each.pod not in replaced(survey, plan.source)
         if survey.pods[each.pod].terminating or (is_new and not (each.accept and status.registered)):
             return [then_check("Wait for the operator", reason, survey.cluster, namespace)]

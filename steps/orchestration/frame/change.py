@@ -25,6 +25,7 @@ from steps.cluster.join_guard import guarding_joins
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
 from steps.cluster.locks.record import ClusterLock
+from steps.cluster.migration.record import active_move, move_refusals
 from steps.cluster.policy import approved_plan, protection
 from steps.cluster.policy.auto_repair import CURES, RepairPolicy
 from steps.cluster.policy.declared import with_declared
@@ -38,7 +39,7 @@ from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.outputs import reporting_unchanged
 from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
-from steps.core.runbook import Declaration
+from steps.core.runbook import Declaration, Disruption
 from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 from steps.orchestration.auto_repair.permission import automatic_refusals, is_automatic
 
@@ -98,6 +99,7 @@ class Change(ABC, Generic[Options, Outputs]):
         declaration: The runbook's rules, including the function that rolls it back.
         polls_stop_reason: Whether the runbook checks `stop_reason` while it works. If not, SIGTERM ends the process
             at once, and the exit handler rolls back.
+        always_asks: Whether `preflight` asks for approval on every cluster, and not only in production.
         stop_reason: Returns the reason to stop after a SIGTERM, or an empty string.
         verified: Whether the change has passed `verify`.
         held: The cluster lock. It exists from `apply` onwards, if the declaration has `cluster_lock`.
@@ -105,6 +107,7 @@ class Change(ABC, Generic[Options, Outputs]):
 
     declaration: ClassVar[Declaration]
     polls_stop_reason: ClassVar[bool] = False
+    always_asks: ClassVar[bool] = False
     verified = False
     held: HeldLock
 
@@ -230,7 +233,8 @@ class Change(ABC, Generic[Options, Outputs]):
             raise self.refusal(plan, outputs(Decision(text=self.describe_refusal(plan))))
         if self.dry_run:
             return outputs(Decision(text=plan.nothing_to_do or self.describe(plan, DRY_RUN)))
-        if is_protected(resource.labels) if self.automatic else is_production(resource.labels):
+        asks = is_protected(resource.labels) if self.automatic else is_production(resource.labels)
+        if asks or (self.always_asks and not plan.nothing_to_do):
             return outputs(Decision(text=self._request_approval(plan), go=True, needs_approval=True))
         return outputs(Decision(text=plan.nothing_to_do or self.describe(plan, ""), go=True))
 
@@ -265,6 +269,10 @@ class Change(ABC, Generic[Options, Outputs]):
             log("run-resumed", cluster=self.cluster, since=self.interrupted.since)
         else:
             plan.refusals += self.shared_refusals()
+            if not plan.nothing_to_do and self.disturbs_move():
+                reasons, advice = move_refusals(self.resource, changes_data="data" in self.declaration.changes)
+                plan.refusals += reasons
+                plan.advice = [*advice, *plan.advice]
         for warning in plan.warnings:
             log("warning-given", message=warning)
         return plan
@@ -273,6 +281,14 @@ class Change(ABC, Generic[Options, Outputs]):
         """Record what the approval will cover, and return the text that shows it."""
         terms = approved_plan.request(_scope(plan), plan.may_grow)
         return "\n".join([self.describe(plan, AWAITS_APPROVAL), *wrapped(terms, indent=0)])
+
+    def disturbs_move(self) -> bool:
+        """Return whether the planned change must wait for a move from another server. A repair never has to."""
+        rules = self.declaration
+        disrupts = set(rules.disruptions.values()) - {Disruption.NONE, Disruption.CREATE}
+        if rules.during_move or not (disrupts or "data" in rules.changes) or not active_move(self.resource):
+            return False
+        return not rules.cures or self.snapshot.topology.is_whole
 
     def shared_refusals(self) -> list[str]:
         return self.lock_refusals()

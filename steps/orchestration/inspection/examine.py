@@ -18,6 +18,7 @@ from steps.cluster.health.read_kube import read_config, read_placement
 from steps.cluster.health.read_servers import read_servers
 from steps.cluster.health.read_volumes import read_volumes
 from steps.cluster.login import find_login
+from steps.cluster.migration.status import check_move
 from steps.cluster.policy.declared import read_declarations
 from steps.cluster.topology import server_addresses
 from steps.cluster.waiting import read_settled_cluster
@@ -86,6 +87,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         declaration=[*judge_declaration(declarations, snapshot.cluster), *suggest_protection(resource)],
         accounts=check_accounts(kube, snapshot.topology, credentials, timeout),
         backup_volume=check_backup_volume(cluster),
+        move=check_move(snapshot, credentials, timeout),
     )
 
 

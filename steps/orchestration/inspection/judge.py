@@ -49,6 +49,7 @@ class Inspection:
     accounts: Sequence[Finding] = ()
     diagnosis: Diagnosis = field(default_factory=Diagnosis)
     backup_volume: Sequence[Finding] = ()
+    move: Sequence[Finding] = ()
 
 
 BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
@@ -102,6 +103,7 @@ DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
     "XA transactions": lambda inspection: judge_prepared(inspection.servers),
     "declaration": lambda inspection: list(inspection.declaration),
     "accounts": lambda inspection: list(inspection.accounts),
+    "move": lambda inspection: list(inspection.move),
 }
 """The health checks that need all collected data (an `Inspection`), keyed by the subject that each one examines."""
 

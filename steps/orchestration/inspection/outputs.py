@@ -127,8 +127,11 @@ def write_reports(
         warnings=sum(finding.severity == WARNING for _, finding in problems),
         unknown=sum(len(cluster.of(UNKNOWN)) for cluster in examined),
         members_online=sum(cluster.inspection.facts.topology.online for cluster in examined),
-        summary="; ".join(f"{name}: {finding.check}: {finding.seen}" for name, finding in problems)[:500]
-        or _healthy_summary(examined, list(unchecked or ())),
+        summary=(
+            "; ".join(f"{name}: {finding.check}: {finding.seen}" for name, finding in problems)[:500]
+            or _healthy_summary(examined, list(unchecked or ()))
+        )
+        + _lags(examined),
         report=folder / JSON,
         page=folder / HTML,
         junit=folder / XML,
@@ -166,6 +169,10 @@ def failure(problems: Sequence[tuple[str, Finding]], fail_on: str) -> StepError 
             actions.add(problem.run)
     error_class, label = (FoundCritical, "Critical") if worst == CRITICAL else (FoundWarning, "Warning")
     return error_class(f"{label}: {'; '.join(lines)}.")
+
+
+def _lags(examined: Sequence[CheckedCluster]) -> str:
+    return "".join(f"; {each.seen}" for cluster in examined for each in cluster.of(OK) if each.check == "move")
 
 
 def _healthy_summary(examined: Sequence[CheckedCluster], unchecked: Sequence[str] = ()) -> str:

@@ -10,6 +10,7 @@ RUNBOOK = Declaration(
     changes=("data",),
     dry_run=PREFLIGHT,
     cures=True,
+    during_move=True,
 )
 
 STEPS = {

@@ -26,6 +26,7 @@ from steps.cluster.client import Kube
 from steps.cluster.group_mode import revert
 from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.cluster_lock import ClusterLock, is_stale
+from steps.cluster.migration.record import last_move
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
 from steps.cluster.work_tables import remove_leftovers
@@ -175,6 +176,11 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
             # A journal entry that another runbook wrote is still needed to roll that runbook back.
             if (left := journal.find(kube, workflow)) and left.lock.operation == scratch_cluster.NAME:
                 journal.remove(kube, workflow)
+    for cluster in filter(last_move, clusters):
+        from steps.backups.migration.ending import maintain  # The import is slow, and few runs need it.
+
+        with errors.collect(cluster=cluster.name, what="move"):
+            maintain(kube, cluster.name)
     remaining_letters = _prune_letters(kube, letters, runs, errors)
     for name, lock in slow.items():
         with errors.collect(cluster=name, workflow=lock.workflow, fault=lock.operation):

@@ -40,6 +40,7 @@ from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.hold import hold_lock, lock_refusals
+from steps.cluster.migration.record import require_no_move
 from steps.cluster.options import RunOptions
 from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.policy import approved_plan
@@ -151,6 +152,7 @@ def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutpu
     # With `replace`, fail if the cluster's entry in the ConfigMap tiphys-clusters is unreadable.
     # An unreadable entry in tiphys-clusters might declare that this is a production cluster.
     resource = with_declared(kube, kube.cluster(options.cluster), strict=options.replace)
+    require_no_move(resource)
     if (options.replace or multi_primary.read(resource)) and (reasons := lock_refusals(resource, options.workflow)):
         raise Refused.because(reasons)
     live = find_primary(kube, options.cluster)

@@ -15,6 +15,7 @@ RUNBOOK = Declaration(
     account="tiphys-repairs",
     cluster_lock=True,
     cures=True,
+    during_move=True,
 )
 
 STEPS = {

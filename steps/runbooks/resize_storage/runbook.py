@@ -13,6 +13,7 @@ RUNBOOK = Declaration(
     rollback="steps.runbooks.resize_storage.stateful_set:finish_interrupted",
     cluster_lock=True,
     cures=True,
+    during_move=True,
     dry_run=PREFLIGHT,
     account="tiphys-resizes",
 )

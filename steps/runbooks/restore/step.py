@@ -32,6 +32,7 @@ from steps.backups.loading.unlogged import IsAlone, never_alone
 from steps.backups.physical.seeding.choice import FINISHED_ANNOTATION, unfinished_backup
 from steps.backups.recovery.run import begun_backup, recover
 from steps.cluster.client import CLUSTERS
+from steps.cluster.migration.record import require_no_move
 from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST
 from steps.core.declare import option_field, step
 from steps.core.errors import BadParameters, Incomplete, Refused, Temporary
@@ -235,6 +236,8 @@ def restore(options: RestoreStepOptions) -> RestoreOutputs:
     GTID, the binlog archive is replayed after the backup is loaded.
     """
     run = RestoreRun(options)
+    if run.resource:
+        require_no_move(run.resource)
     if not options.abandon:
         run.choose()
     if run.is_read_only:

@@ -108,6 +108,9 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs]):
             seconds=lock_lifetime(len(plan.restarts)),
         )
 
+    def disturbs_move(self) -> bool:
+        return super().disturbs_move() and bool(self.survey and self.survey.plan.restarts)
+
     def apply(self) -> None:
         """Store the settings, apply the dynamic variables, and restart servers for the static ones."""
         kube, cluster, credentials = self.kube, self.cluster, self.credentials

@@ -22,6 +22,7 @@ from steps.cluster.cluster_set import require_writable
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import journal
 from steps.cluster.locks.hold import hold_lock, lock_refusals
+from steps.cluster.migration.record import require_no_move
 from steps.cluster.options import RunOptions, accepted_findings, finding_names, resubmit
 from steps.cluster.policy import approved_plan
 from steps.cluster.policy.declared import with_declared
@@ -171,6 +172,7 @@ def undo_preflight(options: UndoPreflightOptions) -> UndoPreflightOutputs:
     kube = client.connect(options.namespace)
     # Fail if the labels declared for the cluster cannot be read, because they might mark it as a production cluster.
     resource = with_declared(kube, kube.cluster(options.cluster), strict=True)
+    require_no_move(resource)
     production = is_production(resource.labels)
     if reasons := lock_refusals(resource, options.workflow):
         result = Result(options.cluster, request.gtids, Verdict.REFUSED, problem=str(Refused.because(reasons)))

@@ -129,6 +129,11 @@ def test_safety_rules_hold_for_every_pair() -> None:
     assert all(RULES[name].priority > backup.priority and not RULES[name].limited for name in REPAIRS)
     # `recover-table` works on a scratch server, and takes the cluster lock for its swap.
     changing = [each for each in RULES.values() if (each.changes or each.disruptions) and each.name != "recover-table"]
+    # A move can take hours, so repairs do not wait for it. `set-topology` refuses a cluster that is moving in.
+    moves = [RULES["migrate-in"], RULES["cut-over"]]
+    beside = {each.name for each in [backup, *changing] for move in moves if outcome(move, each) != "wait"}
+    assert beside == {each.name for each in changing if each.priority} | {"set-topology"}
+    changing = [each for each in changing if each not in moves]
     assert {outcome(first, second) for first in changing for second in changing} == {"wait"}
     assert {outcome(each, RULES["check-cluster"]) for each in RULES.values()} == {"together"}
 

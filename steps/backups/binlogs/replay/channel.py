@@ -16,7 +16,7 @@ from steps.backups.binlogs.replay.source_server import SourceServer, serve
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import Gtid, GtidSet
-from steps.cluster.restores.recovery import CHANNEL, OF_CHANNEL, has_channel
+from steps.cluster.restores.recovery import CHANNEL, OF_CHANNEL, remove_channel
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import progress
 from steps.core.polling import now, poll
@@ -90,16 +90,6 @@ def replay(
             query(connection, statement)
         check_tables(connection, script)
     return feed.withheld
-
-
-def remove_channel(connection: Connection) -> None:
-    """Remove the replication channel and its relay logs.
-
-    MySQL Shell refuses to add a server to a cluster if the server has an unknown channel.
-    """
-    if has_channel(connection):
-        query(connection, f"STOP REPLICA {_FOR_CHANNEL}")
-        query(connection, f"RESET REPLICA ALL {_FOR_CHANNEL}")
 
 
 @contextmanager

@@ -1,0 +1,135 @@
+"""The switch from the source to the cluster, and what exit handlers and `reap` do after an interruption."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import mysql.connector
+
+from steps.backups.loading.disabled_events import alter_event, read_events
+from steps.backups.loading.primary import find_primary
+from steps.backups.loading.rows import Target
+from steps.backups.loading.stranded_servers import release_servers
+from steps.backups.migration.accounts import pairs, set_locked
+from steps.backups.migration.channel import exclusive, open_channel
+from steps.backups.migration.source import SourceServer
+from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
+from steps.cluster.client import Kube
+from steps.cluster.credentials import root_credentials
+from steps.cluster.locks.record import ClusterLock, read_annotation
+from steps.cluster.migration.record import Move, Phase, active_move, last_move, update
+from steps.cluster.migration.status import CHANNEL
+from steps.cluster.restores.recovery import remove_channel
+from steps.cluster.topology import Topology, read_topology, server_addresses
+from steps.core.errors import StepError, Temporary
+from steps.core.log import log
+
+FREEZE_SECONDS = 3
+"""Timeout for the source's running statements. New writes wait during this time."""
+
+_READ_ONLY = """
+SELECT IF(@@read_only, 'ON', 'OFF'), IF(@@super_read_only, 'ON', 'OFF'), COALESCE(
+  (SELECT variable_value FROM performance_schema.persisted_variables WHERE variable_name = 'super_read_only'), '')
+"""
+
+
+def freeze(kube: Kube, move: Move, source: Connection, run: str) -> Move:
+    """Make the source read-only, also across its restarts."""
+    with exclusive(source):
+        before = query(source, _READ_ONLY)[0]
+        move = update(kube, move, phase=Phase.FREEZING, run=run, read_only=before, frozen_at=time.time())
+        query(source, f"SET SESSION lock_wait_timeout = {FREEZE_SECONDS}")
+        try:
+            query(source, "SET PERSIST super_read_only = ON")
+        except mysql.connector.Error as error:
+            if error.errno != mysql.connector.errorcode.ER_LOCK_WAIT_TIMEOUT:
+                raise
+            raise StepError("A long write or a table lock keeps the source from becoming read-only.") from error
+    log("source-frozen", cluster=move.cluster)
+    return move
+
+
+def _unfreeze(kube: Kube, move: Move) -> str:
+    if not move.read_only:
+        update(kube, move, phase=Phase.FOLLOWING)
+        return "The cluster stays closed. If you have made the source read-only, make it writable again."
+    read_only, super_read_only, persisted = move.read_only
+    with SourceServer.read(kube, move.secret, move.server).session() as source, exclusive(source):
+        move = update(kube, move, phase=Phase.REVERTING)
+        if persisted:
+            query(source, "SET PERSIST super_read_only = %s", [persisted])
+        else:
+            query(source, "RESET PERSIST IF EXISTS super_read_only")
+        query(source, "SET GLOBAL super_read_only = %s, GLOBAL read_only = %s", [super_read_only, read_only])
+        update(kube, move, phase=Phase.FOLLOWING)
+    return f"The source is {'read-only, as before' if read_only == 'ON' else 'writable again'}, and the move continues."
+
+
+def open_cluster(kube: Kube, move: Move, primary: Target) -> Move:
+    """Remove the channel, enable the recorded events, unlock the accounts, and record the end of the move."""
+    with primary.session() as connection, exclusive(connection):
+        remove_channel(connection, CHANNEL)
+        for event in read_events(connection):
+            if event[:2] in pairs(move.events) and event[2] != "ENABLED":
+                alter_event(primary, event, "ENABLE")
+        set_locked(connection, move.unlock, locked=False)
+    downtime = round(time.time() - move.frozen_at, 3) if move.phase == Phase.OPENING else 0
+    log("cluster-opened", cluster=move.cluster)
+    clear_members(kube, move, read_topology(kube, move.cluster, credentials=primary.credentials), has_ended=True)
+    return update(kube, move, phase=Phase.DONE, downtime=downtime)
+
+
+def settle(kube: Kube, cluster: str, lock: ClusterLock | None = None) -> str:
+    """Revert an unfinished cut-over before its point of no return, or else complete it. Return the result."""
+    resource = kube.find_cluster(cluster)
+    move = resource and active_move(resource)
+    if not move or not move.is_cutting_over or (lock and lock.workflow != move.run):
+        return ""
+    if move.phase == Phase.OPENING:
+        open_cluster(kube, move, find_primary(kube, cluster))
+        result = f"The cut-over was completed: {cluster} accepts writes, and the source stays read-only."
+    else:
+        result = _unfreeze(kube, move)
+    log("cut-over-settled", cluster=cluster, message=result)
+    return result
+
+
+def clear_members(kube: Kube, move: Move, topology: Topology, *, has_ended: bool = False) -> None:
+    """Remove the channel from former primaries and clones, which the operator would not rejoin."""
+    credentials = root_credentials(kube, kube.cluster(move.cluster))
+    release_servers(kube, topology, credentials)
+    secondaries = {member.pod for member in topology.secondaries}
+    for pod, address in server_addresses(kube.servers(move.cluster)).items():
+        if has_ended or pod in secondaries:
+            with _warning(f"{pod} was not cleaned up"), session(address, SERVER_PORT, credentials) as connection:
+                remove_channel(connection, CHANNEL)
+                if has_ended and not move.skips_start:
+                    query(connection, "RESET PERSIST IF EXISTS skip_replica_start")
+
+
+def maintain(kube: Kube, cluster: str) -> None:
+    """Settle a cut-over that has no run, let former primaries rejoin, and record the lag and a checkpoint."""
+    resource = kube.cluster(cluster)
+    if not (move := last_move(resource)):
+        return
+    credentials = root_credentials(kube, resource)
+    topology = read_topology(kube, cluster, credentials=credentials)
+    clear_members(kube, move, topology)
+    if (lock := read_annotation(resource)) and lock.operation == "cut-over":
+        return
+    if move.is_cutting_over:
+        settle(kube, cluster, ClusterLock(move.run, "cut-over", ""))
+    elif move.phase == Phase.FOLLOWING and topology.primary:
+        primary = Target(topology.primary.address, credentials)
+        with _warning(f"The lag of {cluster} was not recorded"), open_channel(primary, move, patience=60) as channel:
+            channel.record(kube)
+
+
+@contextmanager
+def _warning(consequence: str) -> Iterator[None]:
+    try:
+        yield
+    except Temporary as error:
+        log("warning-given", message=f"{consequence}: {error}")

@@ -1,0 +1,145 @@
+"""Compares every ONLINE member with the live source at one position of its binary log."""
+
+from __future__ import annotations
+
+import re
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass, field, replace
+
+from steps.backups.binlogs.replay.channel import STATEMENT_SECONDS, executed
+from steps.backups.comparison.checksums import checksum_again, checksum_snapshot
+from steps.backups.comparison.differences import compare_inventories, describe_rows
+from steps.backups.comparison.inventory import Inventory, ObjectName, TableVersion, read_inventory, read_versions
+from steps.backups.dump_format.ddl_reader import Statement
+from steps.backups.dump_format.row_reader import SESSION_SQL
+from steps.backups.dumping.watchdog import SnapshotLost
+from steps.backups.loading.rows import Target
+from steps.backups.migration.channel import Channel
+from steps.backups.migration.source import Schemas, SourceServer, repeat_after_ddl
+from steps.clients.mysql.binlog.events import QUERY, Transaction
+from steps.clients.mysql.binlog.payload import plain_events
+from steps.clients.mysql.binlog.rows import TABLE_MAP, read_table_map
+from steps.clients.mysql.binlog.stream import SourceLost, follow
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.migration.status import Position, read_status
+from steps.cluster.repair.errant import with_uuids
+from steps.cluster.replication_wait import wait_until_applied
+from steps.cluster.topology import Topology
+from steps.core.rate_limit import RateLimiter
+from steps.core.report.text import counted
+from steps.core.threads import map_in_threads
+
+READERS = 2
+_OLD_SPELLING = re.compile(r"(?<=utf8)mb3|(?<=int)\(\d+\)|(?<=year)\(4\)")
+"""The parts of a definition that depend on the version that has created or shown it."""
+_MAY_CHANGE_ROWS = re.compile(rb"(?i)\b(TRUNCATE|(ALTER|DROP|RENAME)\s+(TABLES?|SCHEMA|DATABASE))\b")
+
+
+@dataclass
+class Comparison:
+    """A comparison. If DDL has disturbed it, only the changed tables are compared again, at a later position.
+
+    Attributes:
+        equal: The version and the number of rows of each table that is equal on all members.
+        since: The group's own transactions before the comparison.
+    """
+
+    source: SourceServer
+    channel: Channel
+    topology: Topology
+    credentials: Credentials
+    equal: dict[ObjectName, tuple[TableVersion, int]] = field(default_factory=dict)
+    since: str = ""
+    summary: str = ""
+
+    def run(self) -> list[str]:
+        """Return the differences."""
+        self.since = str(own_transactions(self.channel.connection))
+        return repeat_after_ddl(self._compare)
+
+    def _compare(self) -> list[str]:
+        channel, schemas = self.channel, Schemas.of(self.channel.move)
+        with ExitStack() as stack:
+            online = [each for each in self.topology.members if each.state == "ONLINE"]
+            members = {each.pod: [self._connect(stack, each.address) for _ in range(READERS)] for each in online}
+            with channel.applier_stopped():
+                snapshot = stack.enter_context(self.source.snapshot(schemas, READERS))
+                theirs = read_inventory(snapshot.control, schemas)
+                versions = read_versions(snapshot.control, theirs.tables)
+                snapshot.unlock()
+                position = Position(snapshot.binlog_file, snapshot.binlog_position)
+                channel.start_applier(until=position)
+                channel.wait_for(position, STATEMENT_SECONDS)
+                wait_until_applied(self.topology, self.credentials, str(executed(channel.connection)))
+                ours = read_inventory(channel.connection, schemas)
+                for reader in (reader for readers in members.values() for reader in readers):
+                    query(reader, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
+                if read_status(channel.connection).applied != position:
+                    raise SnapshotLost(f"The channel did not stop at {position}.")
+            if differences := compare_definitions(theirs, ours):
+                return differences
+            self.equal = {name: found for name, found in self.equal.items() if found[0] == versions.get(name)}
+            names = [name for name in theirs.tables if name not in self.equal]
+            estimate = sum(theirs.tables[name].rows for name in names)
+            expected = checksum_snapshot(snapshot.readers, list(map(theirs.rows_of, names)), RateLimiter(0), estimate)
+            results = map_in_threads(lambda readers: checksum_again(readers, expected), members.values())
+        with self.source.session() as connection:
+            later = read_versions(connection, names)
+        for name, wanted, *copies in zip(names, expected, *results, strict=True):
+            details = {
+                pod: wanted.error or describe_rows(wanted, copy, copy.rows)
+                for pod, copy in zip(members, copies, strict=True)
+            }
+            if not (pods := [pod for pod, detail in details.items() if detail]):
+                self.equal[name] = versions[name], wanted.rows
+            elif later[name] == versions[name]:
+                differences.append(f"table {name} on {', '.join(pods)} {details[pods[0]]}")
+        if not differences and len(self.equal) < len(theirs.tables):
+            raise SnapshotLost("DDL on the source has changed tables during the comparison.")
+        rows, tables = counted(sum(rows for _, rows in self.equal.values()), "row"), counted(len(self.equal), "table")
+        self.summary = f"{rows} in {tables} equal the source on {counted(len(members), 'member')} at {position}."
+        return differences
+
+    def _connect(self, stack: ExitStack, address: str) -> Connection:
+        reader = stack.enter_context(session(address, SERVER_PORT, self.credentials, read_timeout=STATEMENT_SECONDS))
+        query(reader, f"{SESSION_SQL}, transaction_isolation = 'REPEATABLE-READ'")
+        return reader
+
+
+def compare_definitions(source: Inventory, copy: Inventory) -> list[str]:
+    def respelled(inventory: Inventory) -> Inventory:
+        found = inventory.definitions
+        texts = {name: [Statement(_OLD_SPELLING.sub("", each.sql)) for each in found[name]] for name in found}
+        return replace(inventory, definitions=texts, collations={**inventory.collations, "utf8": "utf8_general_ci"})
+
+    unfit = [name for name, table in source.tables.items() if not table.has_key or table.engine != "InnoDB"]
+    differences = compare_inventories(respelled(source), respelled(copy)).differences
+    return [*map(str, differences), *(f"table {name} needs InnoDB and a primary key on the source" for name in unfit)]
+
+
+def own_transactions(primary: Connection) -> GtidSet:
+    """Return the transactions that were written on the cluster instead of the source."""
+    return with_uuids(executed(primary), [query(primary, "SELECT LOWER(@@group_replication_group_name)")[0][0]])
+
+
+def is_untouched(channel: Channel, primary: Target, since: str) -> bool:
+    """Return whether the binary log shows that only the channel has changed rows of the copy after `since`."""
+    own, before = own_transactions(channel.connection), GtidSet.parse(since)
+    if not own.contains(before) or not (unread := own - before):
+        return own == before
+    schemas = Schemas.of(channel.move)
+    with (
+        suppress(SourceLost),
+        follow(primary.host, primary.credentials, executed(channel.connection) - unread, False) as log,
+    ):
+        for transaction in (each for each in log.reader if isinstance(each, Transaction) and each.gtid in own):
+            size = log.reader.checksum_bytes
+            for event in plain_events(transaction.events, size):
+                if event.type == TABLE_MAP and schemas.schema(read_table_map(event, size).schema):
+                    return False
+                if event.type == QUERY and _MAY_CHANGE_ROWS.search(event.data):
+                    return False
+            if not (unread := unread - GtidSet.of([transaction.gtid])):
+                return True
+    return False

@@ -1,0 +1,42 @@
+"""The result of a finished cut-over."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from importlib.metadata import version
+from pathlib import Path
+
+from steps.clients.mysql.connection import ROUTER_RW_PORT
+from steps.cluster.migration.record import Move
+from steps.core.advice import manual, offer, submit
+from steps.core.declare import artifact, parameter
+from steps.core.outputs import outputs_folder
+from steps.core.report.page import render
+from steps.core.report.text import wrapped
+
+
+@dataclass(frozen=True)
+class CutOverOutputs:
+    write_downtime_seconds: float = parameter("Seconds for which neither side accepted writes.", is_global=True)
+    address: str = parameter("Host and port for the clients, once the cluster is open.", is_global=True)
+    summary: str = parameter("The plan or the result.", is_global=True)
+    html: Path | None = artifact("HTML report.", "report.html")
+
+
+def report(move: Move, namespace: str, details: Sequence[str] = ()) -> CutOverOutputs:
+    """Write the report, and offer the remaining steps."""
+    address = f"{move.cluster}.{namespace}.svc:{ROUTER_RW_PORT}"
+    result = f"{move.cluster} accepts writes at {address}, after {move.downtime:.1f} s without writes."
+    advice = [
+        manual(f"Connect the applications to {address}.", "The source stays read-only."),
+        submit("backup", "Earlier backups have locked accounts and disabled events.", cluster=move.cluster),
+        *move.remove_access(namespace),
+    ]
+    offer(*advice)
+    frame = {"verdict": "PASS", "mark": "✓", "sentence": result, "tiles": (), "program": version("tiphys")}
+    content = {"cluster": move.cluster, "namespace": namespace, "details": details, "advice": advice}
+    html = outputs_folder() / "report.html"
+    html.write_text(render(Path(__file__).with_name("report.html.j2"), {**frame, **content}), encoding="utf-8")
+    summary = "\n".join(line for text in (result, *details) for line in wrapped(text))
+    return CutOverOutputs(move.downtime, address, summary, html)

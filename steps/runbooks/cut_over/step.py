@@ -1,0 +1,255 @@
+"""The steps of `cut-over`."""
+
+from __future__ import annotations
+
+import time
+from contextlib import AbstractContextManager, suppress
+from dataclasses import dataclass
+from urllib.parse import quote, unquote
+
+import click
+
+from steps.backups.binlogs.replay.channel import executed
+from steps.backups.comparison.inventory import Inventory, read_inventory
+from steps.backups.loading.primary import find_primary
+from steps.backups.loading.rows import Target
+from steps.backups.migration.accounts import Accounts, choose_accounts, copy_accounts, with_lock
+from steps.backups.migration.channel import Channel, open_channel
+from steps.backups.migration.ending import freeze, open_cluster, settle
+from steps.backups.migration.source import COUNTER, Schemas, SourceServer, is_replica, read_position
+from steps.clients.mysql.connection import Connection, query
+from steps.cluster import options as shared
+from steps.cluster.locks.hold import lock_refusals
+from steps.cluster.migration.record import Move, Phase, last_move, update
+from steps.cluster.migration.status import read_status
+from steps.cluster.replication_wait import wait_until_applied
+from steps.cluster.topology import read_topology
+from steps.core.advice import Risk, offer
+from steps.core.declare import option_field, parameter, step
+from steps.core.errors import StepError, Temporary
+from steps.core.log import log
+from steps.core.parameters import Text
+from steps.core.polling import poll
+from steps.core.report.text import join_names, wrapped
+from steps.core.termination import fail_on_sigterm
+from steps.core.threads import map_in_threads
+from steps.orchestration.frame.change import Change, Decision, Plan
+from steps.runbooks.cut_over import writes
+from steps.runbooks.cut_over.comparison import Comparison, compare_definitions, is_untouched
+from steps.runbooks.cut_over.report import CutOverOutputs, report
+from steps.runbooks.cut_over.runbook import RUNBOOK
+
+QUIET_SECONDS = 2
+"""Time for which a source without super_read_only must log no write, because its administrators still can."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class CutOverOptions(shared.RunOptions):
+    max_lag_seconds: int = option_field(
+        type=click.IntRange(1, 3600), default=10, help="Refuse if the cluster needs longer than this to catch up."
+    )
+    wait_seconds: int = option_field(
+        type=click.IntRange(0, 7200),
+        default=1800,
+        help="Time for you to make the source read-only, if the account in its Secret cannot.",
+    )
+
+
+@dataclass(frozen=True, kw_only=True)
+class PreflightOptions(CutOverOptions):
+    dry_run: bool = option_field(
+        type=click.BOOL, default=True, help="Only compare, and show the plan. Set false to switch after an approval."
+    )
+
+
+@dataclass(frozen=True, kw_only=True)
+class SwitchOptions(CutOverOptions):
+    compared: str | None = option_field(
+        type=Text("the result of a comparison", "A-Za-z0-9_:,./%~-", 100_000),
+        default=None,
+        help="The output of cut-over-preflight. Without it, the step compares all rows itself.",
+    )
+
+
+@dataclass(frozen=True)
+class PreflightOutputs:
+    go: bool = parameter("Whether the cut-over continues. False for a dry run.")
+    needs_approval: bool = parameter("Whether the cut-over waits for approval, which every real run does.")
+    compared: str = parameter("The result of the comparison, for the next step.")
+    summary: str = parameter("The plan or the result.", is_global=True)
+
+
+class CutOver(Change[CutOverOptions, CutOverOutputs]):
+    declaration = RUNBOOK
+    always_asks = True
+    since = comparison = instruction = ""
+    accounts = Accounts()
+
+    def plan(self) -> Plan:
+        self.since, _, text = (getattr(self.options, "compared", "") or "").partition("/")
+        self.comparison = unquote(text)
+        move = last_move(self.resource)
+        if not move or (move.phase == Phase.DONE and not move.downtime):
+            return Plan(refusals=[f"{self.cluster} does not follow a server: start a move with migrate-in"])
+        self.move = move
+        if move.phase == Phase.DONE:
+            return Plan(nothing_to_do=report(move, self.kube.namespace).summary)
+        if move.phase != Phase.FOLLOWING:
+            return Plan(refusals=[f"the move is {move.phase}"], advice=[move.advice("Continue the move.")])
+        if (primary := self.snapshot.topology.primary) is None or not self.snapshot.ready_routers:
+            return Plan(refusals=[f"the cluster needs a primary and a Router ({self.snapshot.topology.summary()})"])
+        self.source = SourceServer.read(self.kube, move.secret, move.server)
+        target = Target(primary.address, self.credentials)
+        with open_channel(target, move) as channel:
+            if not (status := channel.status()).is_applying or status.receiver == "No":
+                error = channel.failure(status)
+                return Plan(refusals=[str(error).rstrip(".")], advice=error.advice)
+            with self.source.session() as source:
+                plan = self._plan_switch(source, channel.connection)
+            if plan.refusals:
+                return plan
+            channel.catch_up(self.source, self.options.max_lag_seconds)
+            if not (self.since and is_untouched(channel, target, self.since)):
+                comparison = Comparison(self.source, channel, self.snapshot.topology, self.credentials)
+                started = time.monotonic()
+                if differences := comparison.run():
+                    return Plan(refusals=differences[:20], advice=[move.start_over()])
+                self.since, self.comparison = comparison.since, comparison.summary
+                # The comparison has slowed the applier, so allow time for the lag that it has caused.
+                channel.catch_up(self.source, self.options.max_lag_seconds + round(3 * (time.monotonic() - started)))
+        if self.dry_run:
+            offer(shared.resubmit(RUNBOOK.name, self.options, "The copy equals the source.", Risk.DOWNTIME))
+        return plan
+
+    def _plan_switch(self, source: Connection, target: Connection) -> Plan:
+        self.accounts = choose_accounts(source, target, self.move)
+        refusals = list(self.accounts.obstacles)
+        if is_replica(source):
+            refusals.append("the source is a replica, so it cannot stop the writes: make it the only primary")
+        first = f"make {self.source} read-only, also across its restarts"
+        if not writes.can_freeze(source):
+            first = f"wait until you make {self.source} read-only"
+            self.instruction = (
+                f"{self.source.credentials.user} cannot make the source read-only. After the approval, set read_only "
+                "to 1 in the provider's parameters, or run as an administrator: SET PERSIST super_read_only = ON."
+            )
+            if exempt := join_names(writes.exempt_accounts(source, self.accounts)):
+                self.instruction += f" read_only is not enough while {exempt} can use SUPER or CONNECTION_ADMIN."
+        actions = [
+            first,
+            "apply its last transaction, check the definitions, and copy the AUTO_INCREMENT counters and the accounts",
+            "remove the channel, enable the events, and unlock the accounts, which cannot be undone",
+        ]
+        warnings = list(filter(None, [self.instruction, *self.accounts.describe()]))
+        return Plan(actions=actions, refusals=refusals, warnings=warnings, seconds=self.options.wait_seconds + 3600)
+
+    def describe(self, plan: Plan, heading: str) -> str:
+        return "\n".join([super().describe(plan, heading), *wrapped(self.comparison)])
+
+    def observe(self) -> AbstractContextManager[object]:
+        return fail_on_sigterm()
+
+    def apply(self) -> None:
+        self.primary = find_primary(self.kube, self.cluster)
+        if self.move.phase == Phase.DONE:
+            return
+        try:
+            with open_channel(self.primary, self.move, patience=60) as channel:
+                move = self._close_source(channel)
+            self.move = open_cluster(self.kube, move, self.primary)
+        except (Temporary, SystemExit):
+            # Do not leave the applications without writes until a retry or the exit handler starts.
+            with suppress(StepError):
+                self.roll_back()
+            raise
+
+    def _close_source(self, channel: Channel) -> Move:
+        """Stop the source's writes, complete the copy, and record the point of no return."""
+        kube, target, schemas = self.kube, channel.connection, Schemas.of(self.move)
+        move = copy_accounts(kube, self.move, self.primary, self.accounts)
+        wait_until_applied(self.snapshot.topology, self.credentials, str(executed(target)))
+        channel.catch_up(self.source, self.options.max_lag_seconds)
+        if self.instruction:
+            move = self._wait_for_person(move, channel)
+        if not is_untouched(channel, self.primary, self.since):
+            raise StepError("A client has changed the cluster's copy since the comparison.")
+        with self.source.session() as source:
+            move = move if self.instruction else freeze(kube, move, source, self.workflow)
+            last = read_position(source)
+            quiet = poll(0 if query(source, "SELECT @@super_read_only")[0][0] else QUIET_SECONDS, interval=0.5)
+            if not channel.wait_for(last, self.options.max_lag_seconds):
+                raise StepError("The cluster did not apply the source's last transaction within max-lag-seconds.")
+            theirs, ours = map_in_threads(lambda connection: read_inventory(connection, schemas), [source, target])
+            if differences := compare_definitions(theirs, ours):
+                raise StepError(f"The definitions differ: {'; '.join(differences[:20])}.")
+            _raise_counters(target, theirs, ours)
+            if (accounts := choose_accounts(source, target, move)) != self.accounts:
+                self.accounts, move = accounts, copy_accounts(kube, move, self.primary, accounts)
+            for _ in quiet:
+                writes.require_no_writes(self.source, source, schemas, last)
+            if not writes.is_read_only(source, accounts):
+                raise StepError("Someone has made the source writable again. If it has an operator, pause that.")
+            events = sorted(event for event in theirs.enabled_events if schemas.schema(event[0]))
+            return update(kube, move, phase=Phase.OPENING, events=events)
+
+    def _wait_for_person(self, move: Move, channel: Channel) -> Move:
+        move = update(self.kube, move, phase=Phase.FREEZING, run=self.workflow, read_only=())
+        log("read-only-awaited", missing=f"make {self.source} read-only now", message=self.instruction)
+        writable_at = time.time()
+        for _ in poll(self.options.wait_seconds, interval=0.25):
+            if not (status := channel.status()).is_applying:
+                raise channel.failure(status)
+            with suppress(Temporary), self.source.session() as source:  # A provider may restart the server.
+                if writes.is_read_only(source, self.accounts):
+                    return update(self.kube, move, frozen_at=writable_at)
+                writable_at = time.time()
+        raise StepError(f"The source was not made read-only within wait-seconds. {self.instruction}")
+
+    def verify(self) -> None:
+        with self.primary.session() as target:
+            if with_lock(target, self.move.unlock, locked=True) or read_status(target).receiver:
+                raise StepError(f"{self.cluster} still has a locked account or the channel.")
+            gtids = str(executed(target))
+        wait_until_applied(
+            read_topology(self.kube, self.cluster, credentials=self.credentials), self.credentials, gtids
+        )
+
+    def outputs(self, summary: str) -> CutOverOutputs:
+        if (move := last_move(self.kube.cluster(self.cluster))) and move.downtime:
+            return report(move, self.kube.namespace, [self.comparison, *self.accounts.describe()])
+        return CutOverOutputs(0, "", summary, None)
+
+    def preflight_outputs(self, decision: Decision) -> PreflightOutputs:
+        compared = f"{self.since}/{quote(self.comparison)}" if self.since else ""
+        return PreflightOutputs(decision.go, decision.needs_approval, compared, decision.text)
+
+
+def _raise_counters(target: Connection, source: Inventory, copy: Inventory) -> None:
+    """Keep the cluster from reusing the IDs of inserts that the source has rolled back or ignored."""
+    query(target, "SET SESSION lock_wait_timeout = 3")
+    for name in source.tables:
+        theirs, ours = (COUNTER.search(side.definitions[name][0].sql) for side in (source, copy))
+        if theirs and int(theirs[2]) > (int(ours[2]) if ours else 1):
+            query(target, f"ALTER TABLE {name} AUTO_INCREMENT = {theirs[2]}, ALGORITHM = INPLACE")
+
+
+def _settled(options: CutOverOptions) -> CutOver:
+    """Return the change, after ending the interrupted attempt that may be keeping the applications from writing."""
+    change = CutOver(options)
+    if not change.dry_run and not lock_refusals(change.kube.cluster(change.cluster), change.workflow):
+        settle(change.kube, change.cluster)
+    return change
+
+
+@step("cut-over-preflight", "preflight")
+def cut_over_preflight(options: PreflightOptions) -> PreflightOutputs:
+    """Compare all rows of a cluster with its live source, and show the plan. A dry run ends after this step."""
+    change = _settled(options)
+    with fail_on_sigterm():
+        return change.preflight(change.preflight_outputs)
+
+
+@step(RUNBOOK.name, "change")
+def cut_over(options: SwitchOptions) -> CutOverOutputs:
+    """Make the source read-only, apply its last changes, and open the cluster for applications."""
+    return _settled(options).run()

@@ -1,0 +1,44 @@
+"""Checks that applications can no longer write to the source."""
+
+from __future__ import annotations
+
+import re
+
+from steps.backups.migration.accounts import ROLES, Accounts
+from steps.backups.migration.source import Schemas, SourceServer, read_position, read_privileges
+from steps.clients.mysql.connection import Connection, query
+from steps.cluster.migration.status import Position
+from steps.core.errors import StepError
+
+_EXEMPTING = re.compile(r"GRANT [\w, ]*\b(SUPER|CONNECTION_ADMIN)\b")
+_HARMLESS = re.compile(r"(?i)(use \S+; )?(BEGIN$|COMMIT$|FLUSH |(INSERT INTO|UPDATE|DELETE FROM) `?mysql`?\.)")
+"""The statements of a provider's heartbeat and maintenance."""
+
+
+def can_freeze(source: Connection) -> bool:
+    """Return whether the account can make the source read-only in a way that survives a restart."""
+    may_set = read_privileges(source) & {"SUPER", "SYSTEM_VARIABLES_ADMIN"}
+    return bool(may_set and query(source, "SELECT @@persisted_globals_load")[0][0])
+
+
+def exempt_accounts(source: Connection, accounts: Accounts) -> list[str]:
+    """Return the applications' accounts that can write in spite of read_only, directly or through a role."""
+    found = {"@".join(name) for name, sql in accounts.wanted.items() if any(map(_EXEMPTING.match, sql))}
+    roles = query(source, ROLES)
+    while more := {grantee for role, grantee in roles if role in found} - found:
+        found |= more
+    return sorted(found & set(map("@".join, accounts.unlock)))
+
+
+def is_read_only(source: Connection, accounts: Accounts) -> bool:
+    [(read_only, super_read_only)] = query(source, "SELECT @@read_only, @@super_read_only")
+    return bool(super_read_only or (read_only and not exempt_accounts(source, accounts)))
+
+
+def require_no_writes(server: SourceServer, source: Connection, schemas: Schemas, since: Position) -> None:
+    """Raise StepError if the source has logged anything after `since` that the cluster would need."""
+    for position, kind, text in server.events(since) if read_position(source) != since else ():
+        name = text.partition("(")[2]
+        is_row = kind == "Table_map" and any(schemas.schema(name[: dot.start()]) for dot in re.finditer(r"\.", name))
+        if is_row or (kind == "Query" and not _HARMLESS.match(text)):
+            raise StepError(f"The source is read-only, but has logged a write at {position}. Stop that client.")

@@ -1,0 +1,1 @@
+"""Copies a running server into a cluster, which then follows it."""

@@ -1,0 +1,152 @@
+"""Finds the obstacles to a move. It only reads."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from fnmatch import fnmatchcase
+
+from steps.backups.dump_format.server_schema import read_schemas
+from steps.backups.dump_format.source_settings import FULL_TEXT, INITIAL
+from steps.backups.dumping.snapshot import binlog_status_sql
+from steps.backups.loading.load import release_of
+from steps.backups.migration.source import Schemas, SourceServer, is_replica, read_privileges
+from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, unquoted
+from steps.clients.mysql.name_pattern import suggestion
+from steps.cluster.health.storage import Volume, resize_advice
+from steps.core.advice import Advice
+from steps.core.report.text import format_bytes, join_names
+
+PRIVILEGES = ("SELECT", "SHOW VIEW", "TRIGGER", "EVENT", "PROCESS", "REPLICATION SLAVE", "REPLICATION CLIENT")
+OLDEST = (8, 0, 21)
+MAX_PASSWORD_BYTES = 32
+BYTES_PER_HOUR = 5 * 2**30
+"""A low estimate of the copy's speed. The source must keep its binlogs for the whole copy, and for at least a day."""
+UNSUPPORTED = "Tiphys cannot follow MariaDB, or MySQL before 8.0.21: make a dump, and load it with tiphys import"
+
+_BEHAVIOR = ["sql_mode", "time_zone", "collation_server", "transaction_isolation", "mandatory_roles"]
+_BEHAVIOR += ["activate_all_roles_on_login", "explicit_defaults_for_timestamp"]
+_SIZES = "SELECT table_schema, SUM(data_length + index_length) FROM information_schema.tables GROUP BY 1"
+_RDS_HOURS = "SELECT value FROM mysql.rds_configuration WHERE name = 'binlog retention hours'"
+_FULL_TEXT = "SELECT DISTINCT table_schema FROM information_schema.statistics WHERE index_type = 'FULLTEXT'"
+
+
+class Preflight:
+    """The checks of a source against the cluster's primary. Each obstacle ends with its cure."""
+
+    def __init__(self, server: SourceServer, source: Connection, target: Connection, schemas: Schemas) -> None:
+        self.server, self.source, self.schemas = server, source, schemas
+        self.theirs, self.ours = (dict(query(each, "SHOW GLOBAL VARIABLES")) for each in (source, target))
+        self.version = self.theirs["version"]
+        user, _, host = query(source, "SELECT CURRENT_USER()")[0][0].rpartition("@")
+        self.login = f"{quoted(user)}@{quoted(host)}"
+        self.privileges = read_privileges(source)
+        self.size, self.replaced = (_stored_bytes(each, schemas) for each in (source, target))
+
+    @property
+    def is_supported(self) -> bool:
+        return "mariadb" not in self.version.lower() and tuple(map(int, re.findall(r"\d+", self.version)[:3])) >= OLDEST
+
+    def account(self) -> Iterator[str]:
+        if missing := ", ".join(name for name in PRIVILEGES if name not in self.privileges):
+            yield f"the account lacks privileges; run on the source: GRANT {missing} ON *.* TO {self.login}"
+        for (grant,) in query(self.source, "SHOW GRANTS"):
+            if found := re.match(rf"REVOKE (.*?) ON ({QUOTED_NAME})", grant):
+                lost = ", ".join(name for name in PRIVILEGES if name in found[1].split(", "))
+                if lost and self.schemas.schema(unquoted(found[2])):
+                    yield f"a REVOKE hides objects; run on the source: GRANT {lost} ON {found[2]}.* TO {self.login}"
+
+    def settings(self) -> Iterator[str]:
+        if max(release_of(self.version), (8, 4)) > release_of(self.ours["version"]):
+            yield (
+                f"the source has MySQL {self.version}, and the cluster {self.ours['version']}: upgrade the cluster to "
+                "8.4 or later, and to at least the source's version"
+            )
+        if self.theirs["log_bin"] != "ON":
+            yield "the source has no binary log: turn on log_bin, or the provider's automated backups"
+        elif "REPLICATION CLIENT" in self.privileges and any(
+            query(self.source, binlog_status_sql(self.source))[0][2:4]
+        ):
+            yield "the source filters its binary log: restart it without binlog-do-db and binlog-ignore-db"
+        if "OFF" in (self.theirs.get("log_replica_updates"), self.theirs.get("log_slave_updates")) and (
+            "SELECT" in self.privileges and is_replica(self.source)
+        ):
+            yield "the source is a replica that does not log its updates: use its primary"
+        has_full_text = any(self.schemas.schema(name) for (name,) in query(self.source, _FULL_TEXT))
+        for name in [*INITIAL, *(FULL_TEXT if has_full_text else ())]:
+            if self.theirs.get(name) != self.ours.get(name):
+                yield f"the source has {name}={self.theirs.get(name)}: deploy a new cluster with that in its mycnf"
+
+    def replication(self, server_ids: Sequence[str]) -> Iterator[str]:
+        theirs = self.theirs
+        if theirs["binlog_format"] != "ROW":
+            yield (
+                f"binlog_format is {theirs['binlog_format']}; reconnect the clients after you run on the source: "
+                "SET PERSIST binlog_format = 'ROW'"
+            )
+        if theirs["gtid_mode"] not in ("ON", "OFF"):
+            yield f"the source has gtid_mode={theirs['gtid_mode']}: change it to ON or OFF"
+        if theirs["server_id"] in ("0", *server_ids):
+            yield f"the source's server_id {theirs['server_id']} is 0 or that of a member: change it"
+        if len(self.server.credentials.password.encode()) > MAX_PASSWORD_BYTES:
+            yield f"replication accepts a password of at most {MAX_PASSWORD_BYTES} bytes: set a shorter one"
+        hours = max(24, self.size // BYTES_PER_HOUR)
+        seconds = int(theirs["binlog_expire_logs_seconds"]) or 86400 * int(theirs.get("expire_logs_days", 0))
+        too_soon = "the binlogs expire too soon; run on the source:"
+        if "SELECT" in self.privileges and query(self.source, "SHOW TABLES FROM mysql LIKE 'rds_configuration'"):
+            hours = min(hours, 168)  # The maximum of RDS.
+            if any(int(value or 0) < hours for (value,) in query(self.source, _RDS_HOURS)):
+                yield f"{too_soon} CALL mysql.rds_set_configuration('binlog retention hours', {hours})"
+        elif 0 < seconds < 3600 * hours and theirs.get("binlog_expire_logs_auto_purge") != "OFF":
+            yield f"{too_soon} SET PERSIST binlog_expire_logs_seconds = {3600 * hours}"
+
+    def objects(self) -> Iterator[str]:
+        names = Schemas().on(self.source)
+        for pattern in (*self.schemas.include, *self.schemas.exclude):
+            if not any(fnmatchcase(name, pattern) for name in [*names, *self.schemas.system_schemas]):
+                hint = suggestion([pattern], names)
+                yield f"no schema matches {pattern}: include and exclude take schemas of the source.{hint}".rstrip(".")
+        catalog = read_schemas(self.source, self.schemas)
+        if not catalog and "SELECT" in self.privileges:
+            yield "the source has no schema to copy: check its Secret, include and exclude"
+        tables = {f"{quoted(each.schema)}.{quoted(each.name)}": each for schema in catalog for each in schema.tables}
+        key = "ADD my_row_id BIGINT UNSIGNED AUTO_INCREMENT INVISIBLE PRIMARY KEY"
+        for problem, change, found in (
+            ("are not InnoDB tables", "ENGINE = InnoDB", [n for n, t in tables.items() if t.engine != "InnoDB"]),
+            ("have no primary key", key, [name for name, table in tables.items() if not table.has_key]),
+        ):
+            if found:
+                cure = f"for each, run on the source: ALTER TABLE {found[0]} {change}"
+                yield f"these {problem}: {join_names(found, 100)}; {cure}"
+        views = [f"{schema.name}.{view}" for schema in catalog for view in schema.broken_views]
+        if views and "SELECT" in self.privileges:
+            yield f"these views are invalid: {join_names(views, 100)}; correct or drop them on the source"
+
+    def space(self, cluster: str, volumes: Sequence[Volume]) -> list[tuple[str, Advice]]:
+        """Return the obstacle if a member lacks room for the tables and the binlogs of their load."""
+        needed = 2 * self.size - self.replaced
+        for each in volumes:
+            for used, total in ((each.stored_bytes or 0, each.claimed_bytes), (each.used_bytes, each.disk_bytes)):
+                if total and total - used < needed:
+                    reason = f"{each.pod} has {format_bytes(max(0, total - used))} of free space, but the copy and its "
+                    reason += f"binlogs need about {format_bytes(needed)}"
+                    return [
+                        (f"{reason}: run resize-storage", resize_advice(cluster, f"{reason}.", used + needed, total))
+                    ]
+        return []
+
+    def warnings(self) -> Iterator[str]:
+        if not self.server.credentials.trust:
+            has_tls = query(self.source, "SHOW SESSION STATUS LIKE 'Ssl_cipher'")[0][1]
+            yield (
+                f"The source's certificate and name are not verified: Secret {self.server.secret} has no ca.crt."
+                + ("" if has_tls else " The source offers no TLS, so the data is not encrypted.")
+            )
+        if release_of(self.version) < (8, 4) < release_of(self.ours["version"]):
+            yield "Oracle does not support replication from MySQL 8.0 to 9. Prefer a cluster of 8.4."
+        if others := [f"{name}={self.theirs[name]}" for name in _BEHAVIOR if self.theirs[name] != self.ours[name]]:
+            yield f"Only the source has {'; '.join(others)}. If applications depend on that, apply it with set-config."
+
+
+def _stored_bytes(connection: Connection, schemas: Schemas) -> int:
+    return sum(int(size or 0) for name, size in query(connection, _SIZES) if schemas.schema(name))

@@ -1,0 +1,304 @@
+"""The `migrate-in` step."""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from uuid import uuid4
+
+import click
+
+from steps.backups.binlogs.replay.channel import executed
+from steps.backups.loading.disabled_events import read_events
+from steps.backups.loading.primary import find_primary
+from steps.backups.loading.rows import Target
+from steps.backups.migration.accounts import choose_accounts, copy_accounts
+from steps.backups.migration.channel import exclusive, open_channel
+from steps.backups.migration.ending import clear_members, open_cluster
+from steps.backups.migration.source import Schemas, SourceServer
+from steps.clients.kube.retry import retry_on_conflict
+from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.name_pattern import NameList, split_patterns
+from steps.cluster import options as shared
+from steps.cluster.health.read_servers import read_servers
+from steps.cluster.health.read_volumes import read_volumes
+from steps.cluster.locks.hold import lock_refusals
+from steps.cluster.migration.record import Move, Phase, active_move, last_move, store, update
+from steps.cluster.migration.status import CHANNEL, read_status
+from steps.cluster.replication_wait import wait_until_applied
+from steps.cluster.restores.recovery import remove_channel
+from steps.cluster.topology import read_topology, server_addresses
+from steps.core.advice import Risk, offer, submit
+from steps.core.declare import option_field, parameter, step
+from steps.core.errors import BadParameters, StepError
+from steps.core.parameters import OBJECT_NAME
+from steps.core.report.text import format_bytes, join_names, wrapped
+from steps.orchestration.frame.change import Change, Plan
+from steps.runbooks.migrate_in.copy import copy_schemas, dump_of, end_attempt
+from steps.runbooks.migrate_in.preflight import UNSUPPORTED, Preflight
+from steps.runbooks.migrate_in.runbook import RUNBOOK
+
+SCHEMAS = NameList("patterns of schemas, separated by commas", "A-Za-z0-9_,*?$-", 2000, form="names")
+_FOREIGN_SERVER = (1193, 1273)
+"""The errors with which MariaDB and old versions of MySQL reject the variables or the collation of a new session."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MigrateInOptions(shared.RunOptions):
+    source: str | None = option_field(
+        type=OBJECT_NAME,
+        default=None,
+        help="Secret with the source's host, port, user, password and optionally ca.crt. Required to start a move.",
+    )
+    include: str | None = option_field(
+        type=SCHEMAS, default=None, help="Schemas to move, separated by commas; * and ? are wildcards. Default: all."
+    )
+    exclude: str | None = option_field(type=SCHEMAS, default=None, help="Schemas to leave out.")
+    follow: bool = option_field(type=click.BOOL, default=True, help="Replicate the source's changes after the copy.")
+    parallel: int = option_field(type=click.IntRange(1, 16), default=4, help="Number of connections that load rows.")
+    pause: bool = option_field(type=click.BOOL, default=False, help="Remove the channel until the next run.")
+    start_over: bool = option_field(type=click.BOOL, default=False, help="Drop the cluster's copy, and copy again.")
+    abandon: bool = option_field(
+        type=click.BOOL, default=False, help="End the move without a cut-over. The copy is kept."
+    )
+    dry_run: bool = option_field(shared.dry_run)
+
+
+@dataclass(frozen=True)
+class MigrateInOutputs:
+    verdict: str = parameter("planned, refused, following, copied, paused or abandoned.", is_global=True)
+    summary: str = parameter("The plan or the result, with the accounts that were not copied.", is_global=True)
+
+
+class MoveChange(Change[MigrateInOptions, MigrateInOutputs]):
+    """The parts that the modes of the step have in common."""
+
+    declaration = RUNBOOK
+    verdict = result = ""
+    dropped: Sequence[str] = ()
+    move: Move
+
+    def plan(self) -> Plan:
+        if (primary := self.snapshot.topology.primary) is None:
+            return Plan(refusals=[f"the group needs one primary ({self.snapshot.topology.summary()})"])
+        move = active_move(self.resource)
+        if move and (move.phase == Phase.OPENING or (move.is_cutting_over and not self.options.abandon)):
+            return Plan(refusals=["a cut-over is unfinished"], advice=[move.advice("Finish the cut-over.")])
+        self.primary = Target(primary.address, self.credentials)
+        with self.primary.session() as target:
+            plan = self.plan_move(target, move)
+        if self.dry_run and plan.actions and not plan.refusals:
+            risk = Risk.DATA_LOSS if self.dropped else Risk.NONE
+            offer(shared.resubmit(RUNBOOK.name, self.options, "Carry out the plan of the dry run.", risk))
+        return plan
+
+    @abstractmethod
+    def plan_move(self, target: Connection, move: Move | None) -> Plan:
+        """Make the plan, given a connection to the primary and the unfinished move, if any."""
+
+    def verify(self) -> None:
+        with self.primary.session() as target:
+            gtids, status = executed(target), read_status(target)
+            events = [f"{schema}.{name}" for schema, name, state, *_ in read_events(target) if state != "ENABLED"]
+        if bool(status.receiver) != (self.verdict == "following"):
+            raise StepError(f"{self.cluster} {status}, which was not planned.")
+        topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
+        wait_until_applied(topology, self.credentials, str(gtids))
+        if events:
+            self.result += f"\nDisabled events: {join_names(events)}."
+
+    def describe_refusal(self, plan: Plan) -> str:
+        self.verdict = "refused"
+        return super().describe_refusal(plan)
+
+    def outputs(self, summary: str) -> MigrateInOutputs:
+        result = "\n".join(line for text in self.result.splitlines() for line in wrapped(text))
+        return MigrateInOutputs(self.verdict or ("planned" if summary else ""), summary or result)
+
+    def store(self, move: Move | None) -> None:
+        retry_on_conflict(lambda: store(self.kube, self.kube.cluster(self.cluster), move), "The move was not recorded")
+
+
+class Follow(MoveChange):
+    """Starts or continues a move."""
+
+    def plan_move(self, target: Connection, move: Move | None) -> Plan:
+        options, self.previous = self.options, move
+        if not move and (ended := last_move(self.resource)) and ended.run == self.workflow:
+            self.verdict = "copied"
+            return Plan(nothing_to_do="The copy is complete.")
+        if not (secret := options.source or (move.secret if move else "")):
+            raise BadParameters("Set source to the name of a Secret with host, port, user and password.")
+        lists = [[name.strip("`") for name in split_patterns(each)] for each in (options.include, options.exclude)]
+        include, exclude = lists if any(lists) or not move else (move.include, move.exclude)
+        self.source = SourceServer.read(self.kube, secret)
+        self.is_new = not move or not move.file or (options.start_over and move.run != self.workflow)
+        try:
+            with self.source.session() as source:
+                check = Preflight(self.source, source, target, Schemas(tuple(include), tuple(exclude)))
+                if not check.is_supported:
+                    return Plan(refusals=[UNSUPPORTED])
+                plan = self._plan_rest(check, move) if move and not self.is_new else self._plan_copy(check, target)
+                plan.refusals[:0] = check.account()
+                plan.warnings = list(check.warnings())
+                if "SELECT" in check.privileges:
+                    accounts = choose_accounts(source, target, self.move)
+                    plan.refusals += accounts.obstacles
+                    plan.warnings += accounts.describe()
+        except StepError as error:
+            if getattr(error.__cause__, "errno", 0) in _FOREIGN_SERVER:
+                return Plan(refusals=[UNSUPPORTED])
+            raise
+        ending = f"follow {self.source} with the accounts locked" if self.options.follow else "end the move"
+        plan.actions = [*plan.actions, "copy the accounts", ending]
+        plan.scope = [f"move in from {self.source}", *(f"drop {name}" for name in self.dropped)]
+        return plan
+
+    def lock_refusals(self) -> list[str]:
+        return lock_refusals(self.resource, self.workflow)
+
+    def _plan_copy(self, check: Preflight, target: Connection) -> Plan:
+        old, pods = self.previous, self.snapshot.servers
+        servers = read_servers(server_addresses(pods), self.credentials, 5)
+        self.move = Move(
+            cluster=self.cluster,
+            uid=self.resource.uid,
+            id=str(uuid4()),
+            secret=self.source.secret,
+            login=check.login,
+            run=self.workflow,
+            server=check.theirs["server_uuid"],
+            has_gtids=check.theirs["gtid_mode"] == "ON",
+            include=check.schemas.include,
+            exclude=check.schemas.exclude,
+            skips_start=old.skips_start if old else any("skip_replica_start" in each.persisted for each in servers),
+            accounts=old.accounts if old else (),
+            unlock=old.unlock if old else (),
+        )
+        refusals = [*check.settings(), *check.objects()]
+        refusals += self.snapshot.cluster_set.replica_refusals(self.cluster, "move into that one")
+        if self.options.follow:
+            refusals += check.replication([each.settings.get("server_id", "") for each in servers])
+        self.dropped = dropped = Schemas.of(old).on(target) if old and self.options.start_over else []
+        if others := [name for name in Schemas().on(target) if name not in dropped]:
+            refusals.append(f"{self.cluster} already has data in {join_names(others)}: use an empty cluster")
+        with dump_of(self.kube, self.move) as dump:
+            dump.is_complete()  # A bucket that cannot be read must also fail a dry run.
+        space = check.space(self.cluster, read_volumes(self.kube, pods, servers))
+        names = join_names(check.schemas.on(check.source))
+        actions = [f"drop the cluster's copy of {name}" for name in dropped]
+        actions += [f"copy {names} from MySQL {check.version} at {self.source} (about {format_bytes(check.size)})"]
+        return Plan(actions=actions, refusals=refusals + [why for why, _ in space], advice=[way for _, way in space])
+
+    def _plan_rest(self, check: Preflight, move: Move) -> Plan:
+        self.move = move = replace(move, secret=self.source.secret, login=check.login)
+        if (check.theirs["server_uuid"], check.schemas) != (move.server, Schemas.of(move)):
+            again = shared.resubmit(
+                RUNBOOK.name, self.options, move.start_over().reason, Risk.DATA_LOSS, start_over=True
+            )
+            return Plan(refusals=["the move was started with another server or other schemas"], advice=[again])
+        if move.phase == Phase.COPYING:
+            return Plan(actions=["finish the interrupted copy"])
+        if not self.options.follow:
+            return Plan(refusals=["the cluster follows already: end that with cut-over, or with abandon=true"])
+        with open_channel(self.primary, move) as channel:
+            if not read_status(channel.connection).is_running and not any(check.account()):
+                self.move = channel.prove_position(self.source)
+        return Plan()
+
+    def apply(self) -> None:
+        kube, move, source = self.kube, self.move, replace(self.source, server=self.move.server)
+        if self.is_new and self.previous:
+            end_attempt(self.primary, update(kube, self.previous, phase=Phase.COPYING, file=""), self.dropped)
+        self.store(move)
+        if move.phase == Phase.COPYING:
+            move = copy_schemas(kube, move, source, self.options.parallel)
+        self.primary = find_primary(kube, self.cluster)
+        with source.session() as connection, self.primary.session() as target:
+            accounts = choose_accounts(connection, target, move)
+        move = copy_accounts(kube, move, self.primary, accounts)
+        if self.options.follow:
+            self._follow(update(kube, move, phase=Phase.FOLLOWING), source)
+        else:
+            open_cluster(kube, update(kube, move, run=self.workflow), self.primary)
+            self.verdict = "copied"
+            self.result = f"{self.cluster} has the data of {source} at {move.file}:{move.offset}."
+            offer(*move.remove_access(kube.namespace))
+        self.result = "\n".join([self.result, *accounts.describe()])
+
+    def _follow(self, move: Move, source: SourceServer) -> None:
+        clear_members(self.kube, move, read_topology(self.kube, self.cluster, credentials=self.credentials))
+        with open_channel(self.primary, move) as channel:
+            while True:
+                if not channel.status().is_running:
+                    channel.create(source, self._write_authority(channel.connection))
+                try:
+                    channel.catch_up(source)
+                    break
+                except StepError:
+                    if not channel.skip_missing_program():
+                        raise
+            move = channel.record(self.kube, checkpoint=True)
+        self.verdict, self.result = "following", f"{self.cluster} {move.status}. The copied accounts are locked."
+        offer(submit("cut-over", "Compare the copy with the source.", cluster=self.cluster, dry_run=True))
+
+    def _write_authority(self, target: Connection) -> str:
+        """Store the source's CA in the primary's temporary directory, because a channel accepts only a file."""
+        if not (trust := self.source.credentials.trust):
+            return ""
+        path = f"{query(target, 'SELECT @@tmpdir')[0][0].partition(':')[0]}/tiphys-move-{self.move.uid}.pem"
+        pods = {address: pod for pod, address in server_addresses(self.kube.servers(self.cluster)).items()}
+        command = ["sh", "-c", 'head -c "$1" >"$2"', "sh", str(len(trust.authority)), path]
+        if (result := self.kube.execute(pods[self.primary.host], "mysql", command, stdin=trust.authority)).exit_code:
+            raise StepError(f"The source's CA could not be written to {path} on the primary: {result.stderr}")
+        return path
+
+
+class Pause(MoveChange):
+    """Removes the channel, so that the servers can be restarted or the primary can change."""
+
+    def plan_move(self, target: Connection, move: Move | None) -> Plan:
+        if not move or move.phase == Phase.COPYING:
+            return Plan(refusals=[f"{self.cluster} does not follow a server, so there is nothing to pause"])
+        self.move = move
+        return Plan(actions=["record the position, and remove the channel"])
+
+    def apply(self) -> None:
+        with open_channel(self.primary, self.move) as channel, exclusive(channel.connection):
+            move = channel.record(self.kube, checkpoint=True)
+            remove_channel(channel.connection, CHANNEL)
+        clear_members(self.kube, move, self.snapshot.topology)
+        offer(update(self.kube, move, phase=Phase.PAUSED).advice("Continue before the source's binlogs expire."))
+        self.verdict, self.result = "paused", f"The move is paused. The source must keep {move.file} and later binlogs."
+
+
+class Abandon(MoveChange):
+    """Ends a move without contacting the source."""
+
+    def plan_move(self, target: Connection, move: Move | None) -> Plan:
+        if not move:
+            return Plan(nothing_to_do=f"{self.cluster} is not moving in, so nothing was changed.")
+        self.move = move
+        actions = ["remove the channel and the temporary settings", "unlock the accounts, but not enable the events"]
+        return Plan(actions=actions, warnings=["A cut-over may have left the source read-only."] * move.is_cutting_over)
+
+    def apply(self) -> None:
+        move = self.move
+        if move.phase == Phase.COPYING:
+            end_attempt(self.primary, move)
+            with dump_of(self.kube, move) as dump:
+                dump.delete()
+        open_cluster(self.kube, move, self.primary)
+        self.store(None)
+        kept = "may be incomplete" if move.phase == Phase.COPYING else "gets no further changes"
+        self.verdict, self.result = "abandoned", f"The move has ended. {self.cluster} keeps its copy, which {kept}."
+        offer(*replace(move, read_only=()).remove_access(self.kube.namespace))
+
+
+@step(RUNBOOK.name, "change")
+def migrate_in(options: MigrateInOptions) -> MigrateInOutputs:
+    """Copy a running MySQL server into an empty cluster, and replicate its changes until the cut-over."""
+    if options.pause + options.start_over + options.abandon > 1:
+        raise BadParameters("Set only one of pause, start-over and abandon.")
+    return (Abandon if options.abandon else Pause if options.pause else Follow)(options).run()

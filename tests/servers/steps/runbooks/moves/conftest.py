@@ -1,0 +1,3 @@
+from tests.help.runbooks.moves import shared_sides, sides
+
+__all__ = ["shared_sides", "sides"]

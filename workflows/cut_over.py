@@ -1,0 +1,32 @@
+"""The cut-over template, which ends a move."""
+
+from hera.workflows import Steps, WorkflowTemplate
+
+from steps.runbooks.cut_over.step import cut_over, cut_over_preflight
+from workflows.building.approval import approval_of, call_preflight
+from workflows.building.containers import call, container, output_of
+from workflows.building.pack import runbook, workflow_parameters
+from workflows.building.sizes import MOVING
+
+DESCRIPTION = """\
+Compares all rows of a cluster with the server that it follows. It is a dry run unless `dry-run` is false, and then
+always waits for approval. It makes the source read-only, applies its last changes, and opens the cluster. A failure
+before the point of no return makes the source writable again. After that point, the run only goes forward.
+"""
+
+
+def build() -> WorkflowTemplate:
+    with runbook(
+        "cut-over",
+        title="Cut over",
+        summary="Moves the writes from a source to its copy.",
+        description=DESCRIPTION,
+        parameters=[each for each in workflow_parameters([cut_over_preflight, cut_over]) if each.name != "compared"],
+        entrypoint="switch",
+    ) as template:
+        preflight, switch = (container(step, size=MOVING) for step in (cut_over_preflight, cut_over))
+        approval = approval_of("Stop the source's writes and open the cluster, as the output `summary` describes?")
+        with Steps(name="switch"):
+            proceeds = call_preflight(cut_over_preflight, preflight, approval)
+            call(cut_over, switch, when=proceeds, values={"compared": output_of(cut_over_preflight, "compared")})
+    return template
