@@ -60,7 +60,7 @@ print(re.search("VmHWM:(.*)kB", Path("/proc/self/status").read_text())[1])
 
 def fill(target: Target, megabytes: int) -> None:
     with target.session() as connection:
-        query(connection, "CREATE DATABASE shop")
+        query(connection, "CREATE DATABASE IF NOT EXISTS shop")
         query(connection, f"SET cte_max_recursion_depth = {BATCH_ROWS}")
         for number in range(megabytes):
             table = f"shop.t{number % TABLES}"
