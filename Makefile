@@ -14,7 +14,7 @@ endif
 PYTEST := pytest -p no:rerunfailures
 # In CI, pytest has a time limit. It gets SIGTERM first, so that fixtures can stop their processes. One failed test per
 # run may pass on a retry; `make ci` fails if there is a second one.
-CI_PYTEST := timeout --foreground --verbose --signal=TERM --kill-after=3m 40m \
+CI_PYTEST := timeout --foreground --verbose --signal=TERM --kill-after=3m 55m \
 	pytest --reruns 1 --rerun-show-tracebacks --max-suite-reruns 2 --durations 10
 RERUNS := $(CURDIR)/$(VENV)/reruns
 SKIPS := $(CURDIR)/$(VENV)/skips
