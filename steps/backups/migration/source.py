@@ -102,10 +102,7 @@ class SourceServer:
                 yield connection
         except StepError as error:
             if connection is None and getattr(error.__cause__, "errno", 0) in _LOGIN_ERRORS:
-                cure = (
-                    f"Correct Secret {self.secret}. An account with caching_sha2_password also needs TLS on the source."
-                )
-                raise Refused(f"{self} rejects the login: {error.__cause__}. {cure}") from error
+                raise Refused(f"{self} rejects the login: {error.__cause__}. Correct Secret {self.secret}.") from error
             raise
 
     @contextmanager

@@ -64,8 +64,7 @@ def connect(
     """Open a connection in autocommit mode with the pure-Python mysql.connector driver.
 
     If the credentials have a `trust`, TLS is required and the certificate is verified. Otherwise TLS is used if the
-    server offers it, with any certificate. caching_sha2_password needs TLS or a socket for its first full
-    authentication.
+    server offers it, with any certificate.
 
     Args:
         database: Default schema.

@@ -20,8 +20,10 @@ from mysql.connector.connection import MySQLConnection
 from mysql.connector.constants import ClientFlag, ServerCmd
 from mysql.connector.errors import get_exception
 from mysql.connector.network import MySQLTCPSocket
+from mysql.connector.plugins import caching_sha2_password, get_auth_plugin
 from mysql.connector.types import MySQLScriptPartition
 
+from steps.clients.mysql.password_exchange import CachingSha2Plugin
 from steps.clients.mysql.tls import NOT_VERIFIED, SETTING, Trust, host_names, verifying_context
 from steps.core.log import log
 
@@ -36,6 +38,8 @@ def _unsplit_statement(sql_code: bytes, map_results: bool = False) -> Generator[
 
 
 cursor.split_multi_statement = _unsplit_statement  # type: ignore[attr-defined]
+caching_sha2_password.MySQLCachingSHA2PasswordAuthPlugin = CachingSha2Plugin  # type: ignore[misc]
+get_auth_plugin.cache_clear()  # The process may already have connected with the original plugin.
 
 
 @functools.cache

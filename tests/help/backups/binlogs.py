@@ -4,7 +4,7 @@ import os
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from datetime import UTC, datetime
 
 from steps.backups.binlogs.archive.layout import archives_of
@@ -19,7 +19,6 @@ from steps.backups.encryption import Keyring
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.operator.accounts import account_for
-from steps.core.errors import StepError
 from steps.runbooks.archive_binlogs.account import create_account
 from steps.runbooks.archive_binlogs.archiver import Archiver
 from steps.runbooks.archive_binlogs.history import end_history, history_of, open_history
@@ -30,16 +29,9 @@ from tests.help.mysql.group import GROUP, ROOT
 from tests.help.waiting import eventually
 
 
-@contextmanager
 def plain_session(server):
-    """Open a session without TLS if possible, because the handshake costs more than the statements of most helpers."""
-    with ExitStack() as stack:
-        try:
-            connection = stack.enter_context(session(server.address, 3306, ROOT, read_timeout=200, tls=False))
-        except StepError:
-            # The first login after a restart or FLUSH PRIVILEGES needs TLS, because the password is not cached yet.
-            connection = stack.enter_context(session(server.address, 3306, ROOT, read_timeout=200))
-        yield connection
+    """Open a session without TLS, because the handshake costs more than the statements of most helpers."""
+    return session(server.address, 3306, ROOT, read_timeout=200, tls=False)
 
 
 def sql(server, *statements):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import ssl
 from collections.abc import Callable
 from dataclasses import replace
@@ -12,7 +13,7 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
-from steps.clients.mysql.connection import SERVER_PORT, query, require_verified_router, session
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, require_verified_router, session
 from steps.clients.mysql.tls import VARIABLE, Trust, host_names, is_required
 from steps.cluster import tls
 from steps.cluster.client import Kube
@@ -20,7 +21,7 @@ from steps.cluster.credentials import root_credentials
 from steps.cluster.spec import scratch_tls
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.cluster.topology import read_topology
-from steps.core.errors import BadParameters, Refused
+from steps.core.errors import BadParameters, Refused, StepError
 from tests.help.local.apiserver import object_of
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import ROOT, Server
@@ -75,6 +76,20 @@ def test_any_certificate_is_accepted_while_the_setting_is_off(
     assert cipher(server, credentials_for(kube, tlsUseSelfSigned=True))
 
 
+@pytest.mark.both_versions
+def test_first_login_without_tls_does_not_send_the_password_in_clear_text(server, monkeypatch):
+    login = Credentials("uncached", "lönger than the nonce of 20 bytes")
+    with session(server.address, SERVER_PORT, ROOT) as connection:
+        query(connection, "CREATE USER uncached IDENTIFIED BY %s", [login.password])
+    sent, sendall = [], socket.socket.sendall
+    monkeypatch.setattr(socket.socket, "sendall", lambda self, data: sent.append(bytes(data)) or sendall(self, data))
+    for suffix, message in (("?", "Access denied"), ("?" * 200, "Turn on TLS")):
+        with pytest.raises(StepError, match=message):
+            cipher(server, replace(login, password=login.password + suffix), tls=False)
+        assert b"uncached" in b"".join(sent) and login.password.encode() not in b"".join(sent)
+    assert not cipher(server, login, tls=False)
+
+
 def test_certificate_with_another_name_is_accepted_only_from_a_router(
     server: Server, kube: Kube, present: Present, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -87,8 +102,6 @@ def test_certificate_with_another_name_is_accepted_only_from_a_router(
     other_ca = credentials_for(kube)
     # Turn off TLS verification, because the test Router inherits the environment and must connect without TLS.
     monkeypatch.delenv(VARIABLE)
-    # Log in over TLS once, because a login without TLS works only after the server has cached the password.
-    cipher(server, ROOT)
     with router(address, [server.address]):
         with session(address, 6446, credentials) as connection:
             assert query(connection, "SELECT 1") == [(1,)]

@@ -376,3 +376,11 @@ def test_certificate_and_name_are_verified_by_the_step_and_by_the_channel(sides,
     assert "verified" not in migrate(dry_run=True).summary and migrate().verdict == "following"
     restart(sides.source)  # It now has its original certificate.
     eventually(lambda: "cannot connect (error 2026)" in sides.finding().seen, "the channel to reject it")
+
+
+def test_source_without_tls_is_copied_and_followed(sides, request):
+    request.addfinalizer(lambda: restart(sides.source))
+    sql(sides.source, "SET GLOBAL tls_version = ''", "ALTER INSTANCE RELOAD TLS NO ROLLBACK ON ERROR")
+    assert "offers no TLS" in migrate(dry_run=True).summary and migrate().verdict == "following"
+    sql(sides.source, "INSERT INTO shop.fixed VALUES (3, 3)")
+    eventually(lambda: sql(sides.target, "SELECT value FROM shop.fixed WHERE id = 3") == [(3,)], "the row to arrive")
