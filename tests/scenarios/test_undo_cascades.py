@@ -48,10 +48,16 @@ def shop(platform, cluster):
         yield connection
 
 
-def delete_customer(shop, number):
+def commit(shop, statement):
+    """Run a statement and return its GTID, without those that the operator commits at the same time."""
     before = executed(shop)
-    query(shop, f"DELETE FROM shop.customers WHERE id = {number}")
-    return str(executed(shop) - before)
+    query(shop, statement)
+    (gtid,) = (each for each in str(executed(shop) - before).split(",") if ":mysqlsh:" not in each)
+    return gtid
+
+
+def delete_customer(shop, number):
+    return commit(shop, f"DELETE FROM shop.customers WHERE id = {number}")
 
 
 def orders(shop):
@@ -99,9 +105,8 @@ def test_printed_commands_undo_a_cascade_with_and_without_a_backup(platform, clu
     assert orders(shop) == [2, 3, 4] and "private" not in text
     assert_nothing_is_left(platform, cluster)
 
-    before = executed(shop)
-    query(shop, "DELETE FROM shop.orders WHERE id = 4")
-    shown = platform.tiphys("binlogs", "show", str(executed(shop) - before), "-c", cluster, "--json")
+    gtid = commit(shop, "DELETE FROM shop.orders WHERE id = 4")
+    shown = platform.tiphys("binlogs", "show", gtid, "-c", cluster, "--json")
     assert json.loads(shown.stdout)["warnings"] == []
 
 
