@@ -91,14 +91,16 @@ def serving(answer: Answer, tls: ssl.SSLContext | None = None) -> Iterator[str]:
 
 
 def send_requests(url: str, number: int = 3, answer_seconds: float = 30, **options: Any) -> list[Request]:
-    """Send at least `number` requests and return their records."""
+    """Return at least `number` completed requests. On a busy machine, others are still pending at the end."""
     clients = HttpClients(AppEndpoint(url, **options), Clock(), interval=0.02, answer_seconds=answer_seconds)
     clients.start()
     eventually(lambda: len(clients.requests) >= number or not clients.is_alive())
     requests = clients.stop()
     assert not clients.died
     assert len({each.start for each in requests}) == len(requests), "each request is recorded once"
-    return requests
+    completed = [request for request in requests if request.end is not None]
+    assert len(completed) >= number
+    return completed
 
 
 @pytest.mark.parametrize(
@@ -120,7 +122,7 @@ def send_requests(url: str, number: int = 3, answer_seconds: float = 30, **optio
 def test_each_kind_of_response_is_classified(answer: Answer, good: bool, kind: str) -> None:
     timeout = 2 if answer in (hangs, drips) else 30
     with serving(answer) as at:
-        requests = [r for r in send_requests(f"http://{at}/", answer_seconds=timeout) if r.end is not None]
+        requests = send_requests(f"http://{at}/", answer_seconds=timeout)
     assert {(request.good, request.kind) for request in requests} == {(good, kind)}
 
 
