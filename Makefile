@@ -27,6 +27,8 @@ prefixed = 2>&1 | { trap '' INT; sed -u 's/^/$(1) | /'; }
 PREFIXED := $(call prefixed,scenarios)
 MARKS := not soak
 SUITES := unit process-suites
+# The scenarios run before the server tests. Together, they overload two cores, and the probes of drills time out.
+SUITE_JOBS ?= 1
 SOAK = $(PYTEST) -m soak --hypothesis-profile soak $(ARGS)
 
 .DEFAULT_GOAL := help
@@ -73,7 +75,7 @@ test-older: ## The part of make test that CI repeats on MySQL 8.4
 	@$(MAKE) --no-print-directory test MYSQL=8.4 SUITES=process-suites MARKS='both_versions and not soak'
 
 process-suites: programs
-	@$(MAKE) --no-print-directory -j2 --assume-old programs servers scenarios
+	@$(MAKE) --no-print-directory -j$(SUITE_JOBS) --keep-going --assume-old programs scenarios servers
 
 # Unit tests are never retried, not even in CI. They start no server, so they do not wait for the one that MYSQL selects.
 unit: setup ## Quick tests that use no processes or sockets

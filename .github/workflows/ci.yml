@@ -12,7 +12,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     # Debian, because the tests take MySQL from Debian's packages. --init reaps the servers that drills kill.
     container:
       image: python:3.11-bookworm
