@@ -1,6 +1,6 @@
 """Records the public names and signatures of a release.
 
-In the root of the release's checkout, run `python tests/help/record_api.py > tests/data/api/VERSION.txt`.
+In the root of the release's checkout, run `python -m tests.help.record_api > tests/data/api/VERSION.txt`.
 
 Each output line starts with a module or class, followed by the names that it defines. The parameters of a callable are
 in parentheses. `=` marks a parameter with a default, and `/` and `*` have their usual meaning in Python.

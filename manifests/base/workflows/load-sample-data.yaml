@@ -109,7 +109,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -128,7 +128,7 @@ spec:
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: load-sample-data
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"
@@ -249,7 +249,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -260,7 +260,7 @@ spec:
             value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
           - name: TIPHYS_RUNBOOK
             value: load-sample-data
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"
@@ -575,7 +575,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -586,7 +586,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: load-sample-data
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"

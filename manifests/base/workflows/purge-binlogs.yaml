@@ -105,7 +105,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -220,7 +220,7 @@ spec:
             value: change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: purge-binlogs
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"
@@ -316,7 +316,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -327,7 +327,7 @@ spec:
             value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
           - name: TIPHYS_RUNBOOK
             value: purge-binlogs
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"
@@ -531,7 +531,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -542,7 +542,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: purge-binlogs
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"

@@ -165,7 +165,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -184,7 +184,7 @@ spec:
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: rolling-restart
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "2"
@@ -317,14 +317,14 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"
@@ -395,7 +395,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -406,7 +406,7 @@ spec:
             value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
           - name: TIPHYS_RUNBOOK
             value: rolling-restart
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"
@@ -741,7 +741,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -752,7 +752,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: rolling-restart
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"

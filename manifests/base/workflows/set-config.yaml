@@ -110,7 +110,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -129,7 +129,7 @@ spec:
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: set-config
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"
@@ -240,14 +240,14 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"
@@ -318,7 +318,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -329,7 +329,7 @@ spec:
             value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
           - name: TIPHYS_RUNBOOK
             value: set-config
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"
@@ -620,7 +620,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -631,7 +631,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: set-config
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"

@@ -132,7 +132,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -259,7 +259,7 @@ spec:
             value: change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: undo-transaction
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "4"
@@ -427,7 +427,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -562,7 +562,7 @@ spec:
             value: change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: undo-transaction
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "4"
@@ -710,7 +710,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -721,7 +721,7 @@ spec:
             value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
           - name: TIPHYS_RUNBOOK
             value: undo-transaction
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"
@@ -893,14 +893,14 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"
@@ -1071,7 +1071,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.4.0"
+            value: "0.5.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -1082,7 +1082,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: undo-transaction
-        image: ghcr.io/tiphys/step:0.4.0
+        image: ghcr.io/tiphys/step:0.5.0
         resources:
           limits:
             cpu: "1"

@@ -23,14 +23,15 @@ LISTED = {
 
 @functools.cache
 def released_orders():
-    """Return the positional and keyword-only parameters of each listed function in each release, oldest first."""
+    """Return the positional and keyword-only parameters that each listed function had before it took one object."""
     places = {id(resolve_name(place)): place for place in LISTED}
     orders = {place: [] for place in LISTED}
     for release in sorted((PROJECT / "tests/data/api").glob("*.txt")):
         for module, *entries in (line.split() for line in release.read_text().splitlines() if line[0] != "#"):
             for entry in entries:
                 name, is_callable, parameters = entry.removesuffix(")").partition("(")
-                if is_callable and ":" not in module and (place := places.get(id(resolve_name(f"{module}:{name}")))):
+                has_old_order = is_callable and ":" not in module and parameters not in ("options", "job")
+                if has_old_order and (place := places.get(id(resolve_name(f"{module}:{name}")))):
                     positional, _, keyword_only = parameters.replace("=", "").partition("*")
                     orders[place].append((current_names(place, positional), current_names(place, keyword_only)))
     return orders
