@@ -32,7 +32,7 @@ from steps.cluster.operator.old_volumes import claim_of
 from steps.cluster.replication_wait import wait_until_applied
 from steps.cluster.topology import read_topology
 from steps.runbooks.load_sample_data.data import TABLES
-from tests.scenarios.platform_run import Platform, start, stop
+from tests.help.scenarios.platform_run import Platform, start, stop
 
 SOURCE = "source"
 PATIENCE = 3600

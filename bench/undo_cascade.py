@@ -23,9 +23,9 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 from steps.backups.binlogs.replay.channel import executed
 from steps.clients.mysql.connection import Connection, query
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
-from tests.scenarios.platform_run import Platform, start, stop, wait_for
-from tests.scenarios.run_steps import phase
-from tests.scenarios.shop_writers import Shop, connect
+from tests.help.scenarios.platform_run import Platform, start, stop, wait_for
+from tests.help.scenarios.run_steps import phase
+from tests.help.scenarios.shop_writers import Shop, connect
 from tiphys.local.process.launch import main_process
 
 CLUSTER = "cascade"

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
-from tests.scenarios.join_guards import guarding_all_clusters
-from tests.scenarios.operator_changes import Changes, recorded
-from tests.scenarios.platform_run import UNSYNCED, Platform, older_version, start, stop
+from tests.help.scenarios.join_guards import guarding_all_clusters
+from tests.help.scenarios.operator_changes import Changes, recorded
+from tests.help.scenarios.platform_run import UNSYNCED, Platform, older_version, start, stop
 
+HERE = Path(__file__).parent
 ITEM_SECONDS = 900
 """Timeout per test. The first test may also download programs and deploy a cluster on a busy machine."""
 
@@ -26,10 +28,17 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Sort the scenarios so that those that need a fresh platform run before the others."""
-    items.sort(key=lambda item: item.path.parent.name == "scenarios" and any(word in item.path.stem for word in LAST))
-    # The installed demo starts its own platform. Run it before the shared platform takes up memory.
-    items.sort(key=lambda item: item.path.stem != "test_installed_demo")
+    """Sort the scenarios so that those that need a fresh platform run before the others. The folders do not matter."""
+
+    def position(item: pytest.Item) -> tuple[int, str]:
+        name = item.path.stem
+        if not item.path.is_relative_to(HERE):
+            return 0, ""
+        if name == "test_installed_demo":
+            return 1, name  # It starts its own platform, so run it before the shared platform takes up memory.
+        return 3 if any(word in name for word in LAST) else 2, name
+
+    items.sort(key=position)
 
 
 @pytest.fixture(scope="session")

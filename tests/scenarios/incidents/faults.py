@@ -15,11 +15,11 @@ from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.core.errors import StepError
 from steps.core.threads import start_daemon
 from tests.help.local.damage import crash, server_files
+from tests.help.scenarios import resource_faults as resources
+from tests.help.scenarios.cluster_health import lock_of
+from tests.help.scenarios.platform_run import wait_for
 from tests.help.waiting import eventually
-from tests.scenarios import resource_faults as resources
-from tests.scenarios.cluster_health import lock_of
 from tests.scenarios.incidents.site import APPLICATION
-from tests.scenarios.platform_run import wait_for
 
 STOP = "STOP GROUP_REPLICATION"
 COUNT = "UPDATE app.orders SET n = n + 1 WHERE id = 0"

@@ -15,8 +15,8 @@ from steps.cluster.operator.accounts import operator_login
 from steps.cluster.restarts.soundness import unsound_members
 from steps.cluster.topology import read_topology, server_addresses
 from steps.core.errors import StepError, Temporary
-from tests.scenarios.cluster_health import wait_until_healthy
-from tests.scenarios.platform_run import wait_for
+from tests.help.scenarios.cluster_health import wait_until_healthy
+from tests.help.scenarios.platform_run import wait_for
 
 APPLICATION = Credentials("app", "App-password-1")
 SETUP = (

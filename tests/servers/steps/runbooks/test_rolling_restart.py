@@ -57,7 +57,7 @@ def run(kubelet: Kubelet, options: RestartOptions, **more: Any) -> list[RestartE
     return events
 
 
-@pytest.mark.soak  # A soak test, because tests/scenarios/test_rolling_restart.py covers the same case.
+@pytest.mark.soak  # A soak test, because tests/scenarios/changes/test_rolling_restart.py covers the same case.
 def test_each_server_restarts_once_and_the_primary_last(kubelet: Kubelet) -> None:
     before, old = started(kubelet), primary(kubelet.kube)
     done = rolling_restart.function(

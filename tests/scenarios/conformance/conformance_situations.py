@@ -1,0 +1,254 @@
+"""The parameters and the preparation of the runbooks that need more than the name of a healthy cluster."""
+
+import itertools
+import json
+from collections.abc import Callable
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+
+from steps.backups.binlogs.replay.channel import executed
+from steps.clients.kube.pods import name_of
+from steps.clients.mysql.connection import query
+from steps.cluster.operator.names import data_claim
+from steps.cluster.operator.resources import server_resources
+from tests.help.local.apiserver import object_of
+from tests.help.local.damage import crash
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.moving_shop import open_shop, repeating, secret_of, source_server, sql
+from tests.help.scenarios.platform_run import UNSYNCED, wait_for
+from tests.help.scenarios.shop_writers import connect
+from tests.scenarios.conformance.conformance_cluster import Subject
+from tiphys.local.mysql.packages import find
+
+ROWS = 1000
+VALUES = ", ".join(f"({number})" for number in range(ROWS))
+QUICK_DRILL = {"steady-seconds": 1, "settle-seconds": 1, "max-write-downtime-seconds": 300}
+unused_numbers = itertools.count(201)
+
+
+@dataclass
+class Situation:
+    """A request that has something to do.
+
+    Attributes:
+        is_done: Reads from the cluster whether it is as requested.
+        reverts: Whether the declared rollback restores the earlier state. If not, another run must finish the change.
+        heal: Ends the part of a prepared failure that the runbook is not meant to repair.
+        subject: The cluster, if it is not the shared one.
+        creates: The resource and name of each Kubernetes object that is a result of the run.
+    """
+
+    parameters: dict = field(default_factory=dict)
+    is_done: Callable[[], bool] = lambda: True
+    reverts: bool = True
+    heal: Callable[[], None] = lambda: None
+    subject: Subject | None = None
+    creates: set = field(default_factory=set)
+
+
+def all_report(subject, statement, value):
+    return lambda: all(rows == [(value,)] for rows in subject.everywhere(statement))
+
+
+def has_all_rows(subject, table):
+    return all_report(subject, f"SELECT COUNT(*) FROM {table}", ROWS)
+
+
+def all_replaced(subject, aspect):
+    before = subject.state()[aspect]
+    return lambda: not before & subject.state()[aspect]
+
+
+def has_changed(subject, aspect):
+    before = subject.state()[aspect]
+    return lambda: before != subject.state()[aspect]
+
+
+def filled_table(subject):
+    table = f"{subject.shop.schema}.t{next(unused_numbers)}"
+    subject.shop.commit(f"CREATE TABLE {table} (id INT PRIMARY KEY)")
+    subject.shop.commit(f"INSERT INTO {table} VALUES {VALUES}")
+    return table
+
+
+def commit_mistake(subject, statement):
+    """Run a statement, and return its GTID."""
+    with connect(subject.platform, subject.name) as connection:
+        before = executed(connection)
+        query(connection, statement)
+        return str(executed(connection) - before)
+
+
+def back_up(subject):
+    subject.platform.succeeds("backup", cluster=subject.name, server="primary")
+
+
+def create_database(subject, _):
+    name = f"app{next(unused_numbers)}"
+    return Situation(
+        {"database": name},
+        all_report(subject, f"SELECT COUNT(*) FROM mysql.db WHERE user = '{name}'", 1),
+        creates={("secrets", f"{subject.name}-{name}-db")},
+    )
+
+
+def deploy_cluster(subject, cleanup):
+    new = Subject(subject.platform, subject.bucket)
+    cleanup.callback(new.delete)
+    return Situation({"servers": 1, "routers": 1}, lambda: new.everywhere("SELECT 1") == [[(1,)]], subject=new)
+
+
+def import_sql(subject, cleanup):
+    schema = f"imported{next(unused_numbers)}"
+    script = f"CREATE TABLE t (id INT PRIMARY KEY);\nINSERT INTO t VALUES {VALUES};\n"
+    subject.bucket.put(key := f"imports/{schema}.sql", script.encode())
+    cleanup.callback(subject.bucket.delete, key)
+    return Situation({"file": key, "schema": schema}, has_all_rows(subject, f"{schema}.t"))
+
+
+def migrate_in(subject, cleanup):
+    """Start a source, and deploy another cluster, because the shared one has data."""
+    new = deploy_cluster(subject, cleanup).subject
+    deployment = new.platform.submit("deploy-cluster", cluster=new.name, servers=1, routers=1, mycnf=UNSYNCED)
+    source = cleanup.enter_context(source_server(new.platform.home / f"source-of-{new.name}", f"{own_subnet(61)}.9"))
+    open_shop(source)
+    sql(source, f"INSERT INTO shop.ledger (id) VALUES {VALUES}")
+    new.kube.create("secrets", object_of("Secret", secret := f"{new.name}-source", stringData=secret_of(source)))
+    cleanup.callback(new.kube.delete, "secrets", secret)
+    assert new.ended(deployment).phase == "Succeeded"
+    return Situation({"source": secret}, has_all_rows(new, "shop.ledger"), subject=new)
+
+
+def cut_over(subject, cleanup):
+    """Start a move, and approve every cut-over of it."""
+    move = migrate_in(subject, cleanup)
+    new = move.subject
+    new.platform.succeeds("migrate-in", cluster=new.name, **move.parameters)
+
+    def approve():
+        for run in new.kube.all("workflows", "workflows.argoproj.io/phase=Running"):
+            if name_of(run).startswith("cut-over-") and "Suspend" in str(run["status"].get("nodes")):
+                new.platform.tiphys("resume", name_of(run), "-p", "approve=YES")
+
+    cleanup.enter_context(repeating(approve, 2))
+    is_open = all_report(new, "SELECT account_locked FROM mysql.user WHERE user = 'app'", "N")
+    return Situation({}, is_open, reverts=False, subject=new)
+
+
+def prune_backups(subject, _):
+    back_up(subject)
+    back_up(subject)
+    return Situation({"max-count": 1})
+
+
+def purge_binlogs(subject, _):
+    subject.everywhere("FLUSH LOCAL BINARY LOGS")
+    return Situation({"keep": 0}, all_replaced(subject, "binary logs"))
+
+
+def rebuild_member(subject, _):
+    pod = subject.wait_until_healthy().secondaries[0].pod
+
+    def volume():
+        return subject.kube.get("persistentvolumeclaims", data_claim(pod))["metadata"]["uid"]
+
+    old = volume()
+    return Situation({"member": pod}, lambda: volume() != old, reverts=False)
+
+
+def recover_table(subject, cleanup):
+    table = filled_table(subject)
+    back_up(subject)
+    cleanup.callback(subject.shop.archive, "off")
+    subject.shop.archive("on")
+    gtid = commit_mistake(subject, f"DROP TABLE {table}")
+    subject.shop.wait_until_archived()
+    return Situation({"tables": table, "before-gtid": gtid, "replace": True}, has_all_rows(subject, table))
+
+
+def repair_cluster(subject, cleanup):
+    """Stop the group. One server cannot start, because the operator would otherwise restart the group itself."""
+    damaged = subject.wait_until_healthy().secondaries[0].pod
+    files = crash(subject.kube, subject.name, [damaged], [damaged])[damaged]
+    healing = cleanup.enter_context(ExitStack())
+    healing.callback(files.undo_damage)
+    online = "SELECT COUNT(*) FROM performance_schema.replication_group_members WHERE member_state != 'OFFLINE'"
+    is_running = all_report(subject, online, 2)
+    wait_for(is_running, "the member to be expelled")
+    wait_for(lambda: subject.everywhere("STOP GROUP_REPLICATION") and all_report(subject, online, 0)(), "the outage")
+    return Situation({"accept": "unreachable"}, is_running, reverts=False, heal=healing.close)
+
+
+def resize_storage(subject, _):
+    size = f"{1000 + next(unused_numbers)}Mi"
+
+    def is_done():
+        claims = subject.kube.all("persistentvolumeclaims", f"mysql.oracle.com/cluster={subject.name}")
+        return {claim["status"]["capacity"]["storage"] for claim in claims} == {size}
+
+    return Situation({"storage": size}, is_done, reverts=False)
+
+
+def restore(subject, _):
+    table = filled_table(subject)
+    back_up(subject)
+    subject.shop.commit(f"DROP TABLE {table}")
+    return Situation({"backup": "latest", "tables": table}, has_all_rows(subject, table))
+
+
+def set_config(subject, _):
+    value = next(unused_numbers)
+    return Situation({"settings": f"max_connections={value}"}, all_report(subject, "SELECT @@max_connections", value))
+
+
+def set_resources(subject, _):
+    cpu = f"{next(unused_numbers)}m"
+
+    def is_done():
+        return all(cpu in str(server_resources(pod["spec"])) for pod in subject.kube.servers(subject.name))
+
+    return Situation({"cpu": cpu}, is_done)
+
+
+def undo_transaction(subject, _):
+    table = filled_table(subject)
+    gtid = commit_mistake(subject, f"DELETE FROM {table}")
+    return Situation({"gtid": gtid, "batch-rows": 100, "rows-per-second": 500}, has_all_rows(subject, table))
+
+
+def upgrade_cluster(subject, _):
+    version = find().version
+
+    def is_done():
+        return all(f'server:{version}"' in json.dumps(pod["spec"]) for pod in subject.kube.servers(subject.name))
+
+    return Situation({"version": version, "backup-max-age": 0}, is_done)
+
+
+SITUATIONS = {
+    "create-database": create_database,
+    "cut-over": cut_over,
+    "deploy-cluster": deploy_cluster,
+    "failover-drill": lambda *_: Situation({"fault": "partition", "hold-seconds": 15, **QUICK_DRILL}),
+    "game-day": lambda *_: Situation({"drills": "switchover:max-write-downtime-seconds=300"}),
+    "import-sql": import_sql,
+    "migrate-in": migrate_in,
+    "node-drain-drill": lambda *_: Situation({"hold-seconds": 1, **QUICK_DRILL}),
+    "prune-backups": prune_backups,
+    "purge-binlogs": purge_binlogs,
+    "rebuild-member": rebuild_member,
+    "recover-table": recover_table,
+    "repair-cluster": repair_cluster,
+    "resize-storage": resize_storage,
+    "restore": restore,
+    "rolling-restart": lambda subject, _: Situation({}, all_replaced(subject, "servers")),
+    "rotate-credentials": lambda subject, _: Situation({"accounts": "operator"}, has_changed(subject, "passwords")),
+    "scale-cluster": lambda subject, _: Situation({"servers": 4}, lambda: len(subject.everywhere("DO 0")) == 4),
+    "set-config": set_config,
+    "set-resources": set_resources,
+    "set-topology": lambda *_: Situation({"mode": "multi-primary", "lifetime": "5 seconds"}),
+    "switch-primary": lambda subject, _: Situation({}, has_changed(subject, "primary")),
+    "undo-transaction": undo_transaction,
+    "upgrade-cluster": upgrade_cluster,
+}
+"""For each runbook, a function that gets the healthy cluster and an ExitStack, and returns a new `Situation`."""
