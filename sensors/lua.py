@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 
 from eventsources.triggerable import Runbook
@@ -65,6 +66,7 @@ def shared_environment(runbooks: Sequence[Runbook], everything: Sequence[Runbook
     return environment() | {EVENT: _source("event.lua"), RULES: code}
 
 
+@cache
 def _source(file: str) -> str:
     """Return a script without its comments and indentation."""
     lines = [line.strip() for line in Path(__file__).with_name(file).read_text().splitlines()]

@@ -34,7 +34,8 @@ from steps.core.outputs import OUTPUTS, UNCHANGED
 from workflows.building import sizes
 from workflows.building.security import CONTAINER, SCRATCH
 
-IMAGE = f"ghcr.io/tiphys/step:{version('tiphys')}"
+_VERSION = version("tiphys")
+IMAGE = f"ghcr.io/tiphys/step:{_VERSION}"
 """Image of every step, tagged with the package version."""
 
 ARTIFACT_FOLDER = "runs/{{workflow.name}}/{{workflow.uid}}"
@@ -102,7 +103,7 @@ def container(
     arguments += [f"--{option}={{{{workflow.{_VARIABLES[option]}}}}}" for option in command.internal]
     environment = [
         EnvVar(name="TIPHYS_WORKFLOW", value="{{workflow.name}}"),
-        EnvVar(name=template_version.VARIABLE, value=version("tiphys")),
+        EnvVar(name=template_version.VARIABLE, value=_VERSION),
         _variable(VARIABLE, s3_settings.CONFIG_MAP, SETTING),
     ]
     if s3:

@@ -71,7 +71,9 @@ class Schedule:
             # cronsim requires both day fields to match only if one of them starts with an asterisk.
             days, weekdays = ("*", weekdays) if len(self.fields[2]) == 31 else (days, "*")
         # Give cronsim no time zone, because it would move or drop runs when daylight saving time starts or ends.
-        clock = start.astimezone(zone).replace(tzinfo=None) + (_CLOCK_CHANGE if reverse else -_CLOCK_CHANGE)
+        offsets = {(start.astimezone(UTC) + sign * _CLOCK_CHANGE).astimezone(zone).utcoffset() for sign in (-1, 1)}
+        margin = _CLOCK_CHANGE if len(offsets) > 1 else timedelta(minutes=1)
+        clock = start.astimezone(zone).replace(tzinfo=None) + (margin if reverse else -margin)
         found = []
         for fold in (0, 1):
             try:
