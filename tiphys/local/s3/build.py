@@ -29,6 +29,7 @@ MODULE = "github.com/versity/versitygw/cmd/versitygw"
 GO_NEEDED = (1, 25)
 """Minimum Go version, from the go.mod file of this versitygw release."""
 LIMIT_SECONDS = 600.0
+_WITHOUT_SYMBOLS = ("-gcflags=all=-dwarf=false", "-ldflags=-s -w")
 REQUIREMENTS = Path(__file__).with_name("requirements-go.txt")
 
 log = logging.getLogger(__name__)
@@ -60,6 +61,7 @@ def go_environment(work: Path) -> dict[str, str]:
         "GOTOOLCHAIN": "local",  # Do not let Go download another toolchain.
         "GOFLAGS": "-modcacherw -trimpath -buildvcs=false",
         "CGO_ENABLED": "0",
+        "GOGC": "400",  # The compiler spends much of its time collecting garbage.
     }
 
 
@@ -89,7 +91,7 @@ async def _build(target: Path, niceness: int) -> None:
     work.mkdir(parents=True, exist_ok=True)
     go = await _find_or_install_go(work)
     log.info("build-started", extra={"version": VERSION, "go": go})
-    command = ["nice", "-n", str(niceness), go, "install", "-ldflags=-s -w", f"{MODULE}@v{VERSION}"]
+    command = ["nice", "-n", str(niceness), go, "install", *_WITHOUT_SYMBOLS, f"{MODULE}@v{VERSION}"]
     await _run(command, go_environment(work), "go install")
     (work / "bin" / "versitygw").replace(target)
     await asyncio.to_thread(shutil.rmtree, work, ignore_errors=True)
