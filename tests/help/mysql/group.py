@@ -233,7 +233,7 @@ def group_as_new(servers: list[Server]) -> None:
 def as_new(server: Server) -> None:
     """Reset a primary: drop the schemas and accounts that tests created, and reset the cluster metadata."""
     connection = server.connect()
-    query(connection, "SET GLOBAL super_read_only = OFF")
+    query(connection, "SET GLOBAL read_only = OFF")  # This also turns off super_read_only, but not the reverse.
     query(connection, "SET GLOBAL local_infile = ON")
     query(connection, "SET foreign_key_checks = 0")
     for (schema,) in query(connection, "SHOW DATABASES"):
