@@ -16,6 +16,7 @@ from tiphys.local.engine.model import NODE_ID, NODE_NAME, OUTPUTS, PodOutputs, P
 from tiphys.local.engine.operate import ENDED, advance
 
 Json = dict[str, Any]
+STORED_SPEC = "storedWorkflowTemplateSpec"
 
 
 @dataclass
@@ -57,6 +58,15 @@ class World:
         return next(found, None)
 
 
+def _stored(workflow: Json, converted_spec: Json | None) -> Json:
+    """Convert a Workflow to JSON and back, as the API server does. Its large spec is converted only once."""
+    if converted_spec is None or workflow["status"].get(STORED_SPEC) is not converted_spec:
+        return json.loads(json.dumps(workflow))
+    stored = json.loads(json.dumps({**workflow, "status": {**workflow["status"], STORED_SPEC: None}}))
+    stored["status"][STORED_SPEC] = converted_spec
+    return stored
+
+
 class Play:
     """A simulated run of one workflow. A `World` object provides its manifests, locks and clock."""
 
@@ -84,8 +94,8 @@ class Play:
         world = self.world
         outcome = advance(self.workflow, self.pods, world.now, world.lookup, world.locks)
         before = self.workflow
-        # Convert the Workflow to JSON and back, as the API server does.
-        self.workflow = json.loads(json.dumps(outcome.workflow))
+        if outcome.workflow != before:
+            self.workflow = _stored(outcome.workflow, self.status.get(STORED_SPEC))
         for pod in outcome.create:
             node = pod["metadata"]["annotations"][NODE_ID]
             if node in self.pods:

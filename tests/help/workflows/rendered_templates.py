@@ -1,5 +1,9 @@
-"""Runs the rendered templates in the engine simulation."""
+"""Reads the rendered manifests, which is much faster than building them, and runs them in the engine simulation.
 
+tests/unit/tiphys/test_render.py checks that they are up to date.
+"""
+
+from copy import deepcopy
 from functools import cache
 
 import yaml
@@ -12,9 +16,18 @@ RETRY = {"limit": 2, "retryPolicy": "Always"}
 
 
 @cache
-def manifests(kind):
-    found = (yaml.load(file.read_text(), yaml.CSafeLoader) for file in sorted(MANIFESTS.glob("*/*.yaml")))
-    return {item["metadata"]["name"]: item for item in found if item["kind"] == kind}
+def _all_manifests():
+    return [yaml.load(file.read_text(), yaml.CSafeLoader) for file in sorted(MANIFESTS.glob("*/*.yaml"))]
+
+
+def manifests(*kinds):
+    """Return the manifests of the given kinds by name. All tests share them, so do not change them."""
+    return {item["metadata"]["name"]: item for item in _all_manifests() if item["kind"] in kinds}
+
+
+def built(name):
+    """Return a copy of a WorkflowTemplate or CronWorkflow."""
+    return deepcopy(manifests("WorkflowTemplate", "CronWorkflow")[name])
 
 
 def play(template, ends, defaults=None, **values):

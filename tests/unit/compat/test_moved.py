@@ -30,8 +30,13 @@ def resolve(text):
     return importlib.import_module(module), name
 
 
-@pytest.mark.parametrize(("old", "new"), PATHS, ids=lambda text: text)
-def test_old_import_path_resolves_to_the_new_one(old, new):
+def test_old_import_paths_resolve_to_the_new_ones():
+    # There are thousands of paths, and a parameter for each would take longer than its check.
+    for old, new in PATHS:
+        check_path(old, new)
+
+
+def check_path(old, new):
     (module, name), (target, new_name) = resolve(old), resolve(new)
     public = (
         [name]
@@ -47,7 +52,7 @@ def test_old_import_path_resolves_to_the_new_one(old, new):
         # A new module may have taken over the old import path, so skip the names that the module defines itself.
         if attribute not in vars(module):
             with pytest.warns(DeprecationWarning, match="has moved to"):
-                assert getattr(module, attribute) is getattr(target, new_name or attribute)
+                assert getattr(module, attribute) is getattr(target, new_name or attribute), old
 
 
 def test_unknown_name_still_raises_import_error():

@@ -3,16 +3,12 @@
 Argo's executor reports a step's outputs with the pod's own account. Without the role, the outputs are lost.
 """
 
-import yaml
-
-from tests.help import PROJECT
+from tests.help.workflows.rendered_templates import manifests
 from tests.help.workflows.roles import documents
-
-BASE = PROJECT / "manifests" / "base"
 
 
 def test_exactly_the_accounts_of_step_pods_have_the_executor_role():
-    specs = [yaml.load(path.read_text(), yaml.CSafeLoader)["spec"] for path in (BASE / "workflows").glob("*.yaml")]
+    specs = [each["spec"] for each in manifests("WorkflowTemplate", "CronWorkflow").values()]
     used = {part.get("serviceAccountName") for spec in specs for part in (spec, *spec.get("templates", []))} - {None}
     bindings = [item for item in documents("roles.yaml") if item.get("roleRef", {}).get("name") == "tiphys-executor"]
     assert {subject["name"] for binding in bindings for subject in binding["subjects"]} == used

@@ -1,17 +1,16 @@
 """Tests of the order and grouping of parameters in submit forms."""
 
-import importlib
 from typing import Any
 
 import pytest
 from hera.workflows.models import Parameter
 
+from tests.help.workflows.rendered_templates import built
 from workflows.building.forms import DRILL, grouped
 
 
 def form(name: str) -> list[dict[str, Any]]:
-    built = importlib.import_module(f"workflows.{name}").build().to_dict()
-    return list(built["spec"]["arguments"]["parameters"])
+    return list(built(name.replace("_", "-"))["spec"]["arguments"]["parameters"])
 
 
 @pytest.mark.parametrize("name", ["failover_drill", "node_drain_drill"])

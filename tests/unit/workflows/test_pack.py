@@ -24,6 +24,7 @@ from steps.core.declare import (
 )
 from steps.drills.options import DrillParameters
 from tests.help import PROJECT
+from tests.help.workflows.rendered_templates import built, manifests
 from workflows.building.containers import IMAGE, call, container
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import ATTEMPT_BYTES, EXECUTOR_MIB, MOVING, RUN_KIB
@@ -123,17 +124,16 @@ def test_memory_limit_covers_one_hour_of_the_default_drill_workload(name: str) -
 
 
 def test_reap_memory_limit_covers_a_year_of_runs() -> None:
-    spec = yaml.load((MANIFESTS / "base/workflows/reap-once.yaml").read_text(), yaml.CSafeLoader)["spec"]
+    spec = built("reap-once")["spec"]
     limit = next(each for each in spec["templates"] if each["name"] == "reap")["container"]["resources"]["limits"]
     assert mib(limit["memory"]) >= FIXED_MIB + EXECUTOR_MIB + 5000 * RUN_KIB // 1024
 
 
-@pytest.mark.parametrize("file", sorted((MANIFESTS / "base/workflows").glob("*.yaml")), ids=lambda file: file.stem)
-def test_every_template_of_the_pack_is_confined(file: Path, template: dict[str, Any]) -> None:
-    spec = yaml.load(file.read_text(), yaml.CSafeLoader)["spec"]
+@pytest.mark.parametrize("name", manifests("WorkflowTemplate", "CronWorkflow"))
+def test_every_template_of_the_pack_is_confined(name: str, template: dict[str, Any]) -> None:
+    spec = built(name)["spec"]
     if "workflowSpec" in spec:
-        referenced = file.with_stem(spec["workflowSpec"]["workflowTemplateRef"]["name"])
-        spec = yaml.load(referenced.read_text(), yaml.CSafeLoader)["spec"]
+        spec = built(spec["workflowSpec"]["workflowTemplateRef"]["name"])["spec"]
     for key in ("securityContext", "podSpecPatch", "volumes"):
         assert spec[key] == template["spec"][key]
     for each in spec["templates"]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import cache
 from typing import Any
 
 import click
@@ -13,17 +12,12 @@ from steps.core.errors import BadParameters
 from steps.core.outputs import INTERNAL_PREFIX
 from steps.runbooks.deploy_cluster.step import deploy_cluster
 from steps.runbooks.restore.step import restore
+from tests.help.workflows.rendered_templates import built
 from tiphys.rendering import not_honoured
-from workflows.restore import build
-
-
-@cache
-def built() -> dict[str, Any]:
-    return dict(build().to_dict())
 
 
 def test_only_cluster_and_backup_are_required() -> None:
-    form = {item["name"]: item for item in built()["spec"]["arguments"]["parameters"]}
+    form = {item["name"]: item for item in built("restore")["spec"]["arguments"]["parameters"]}
     assert [name for name, item in form.items() if "value" not in item] == ["cluster", "backup"]
     assert all(item["description"].endswith(".") and item["description"][0].isupper() for item in form.values())
     values = {"cluster": "demo", "backup": "latest"} | {name: i["value"] for name, i in form.items() if "value" in i}
@@ -41,14 +35,14 @@ def test_only_cluster_and_backup_are_required() -> None:
 
 
 def test_webhook_cannot_replace_data_or_set_server_options() -> None:
-    allowed = {parameter.name for parameter in runbook_of(built()).parameters}
+    allowed = {parameter.name for parameter in runbook_of(built("restore")).parameters}
     assert {"cluster", "backup", "schemas", "tables", "create", "servers"} <= allowed
     assert not {"replace", "abandon", "mycnf", "environment", "drills"} & allowed
 
 
 def steps_of(template: str) -> dict[str, dict[str, Any]]:
     """Return a template's steps by name, without those that only wait for repairs or for an approval."""
-    groups = next(each for each in built()["spec"]["templates"] if each["name"] == template)["steps"]
+    groups = next(each for each in built("restore")["spec"]["templates"] if each["name"] == template)["steps"]
     return {step["name"]: step for (step,) in groups if step["name"] not in ("wait-for-repairs", "approval")}
 
 
@@ -96,7 +90,7 @@ def test_schemas_and_tables_may_have_a_dollar_in_their_names() -> None:
 
 
 def test_template_has_s3_settings_and_global_outputs() -> None:
-    spec = built()["spec"]
+    spec = built("restore")["spec"]
     template = next(each for each in spec["templates"] if each["name"] == "restore-backup")
     variables = {variable["name"] for variable in template["container"]["env"]}
     assert {"S3_ENDPOINT", "S3_BUCKET", "AWS_SECRET_ACCESS_KEY", "TIPHYS_WORKFLOW"} <= variables
@@ -108,7 +102,7 @@ def test_template_has_s3_settings_and_global_outputs() -> None:
         *("transactions", "last-gtid", "last-committed", "next-gtid", "next-committed", "disabled-events"),
         *("prepared-xa", "old-rows", "plan"),
     }
-    assert not_honoured({"restore.yaml": built()}) == []
+    assert not_honoured({"restore.yaml": built("restore")}) == []
 
 
 def test_from_cluster_requires_backup_latest() -> None:

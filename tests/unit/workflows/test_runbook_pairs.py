@@ -15,14 +15,11 @@ from steps.clients.kube.workflows import has_not_started, lock_wait_message, res
 from steps.core.runbook import Declaration, Disruption, declarations, lock_owner, priority_of
 from steps.drills.faults.registry import FAULTS
 from tests.help import PROJECT
-from tests.help.local.engine_simulation import End, Play, World
+from tests.help.local.engine_simulation import STORED_SPEC, End, Play, World
+from tests.help.workflows.rendered_templates import manifests
 from tiphys.merge_patch import merge
 
-MANIFESTS = {
-    manifest["metadata"]["name"]: manifest
-    for file in sorted((PROJECT / "manifests/base/workflows").glob("*.yaml"))
-    if (manifest := yaml.load(file.read_text(), yaml.CSafeLoader))["kind"] == "WorkflowTemplate"
-}
+MANIFESTS = manifests("WorkflowTemplate")
 SETTINGS = yaml.safe_load((PROJECT / "manifests/base/settings.yaml").read_text())["data"]
 RULES = declarations()
 LISTED = [name for name, each in MANIFESTS.items() if INTERNAL_LABEL not in each["metadata"]["labels"]]
@@ -33,6 +30,8 @@ OUTPUTS = {
     **dict.fromkeys(("needs-approval", "needs-backup", "goes-back", "full"), "false"),
     "node": "node-1",
 }
+STORED: dict[tuple[str, str, str], dict[str, Any]] = {}
+"""The spec that the engine has checked and stored for the first run with these arguments. Later runs start with it."""
 
 
 class Run(Play):
@@ -47,12 +46,15 @@ class Run(Play):
         ]
         spec = {"workflowTemplateRef": {"name": template}, "arguments": {"parameters": parameters}}
         metadata = {"name": f"{template}-{world.now:%M%S}"}
+        stored = STORED.setdefault((template, cluster, dry), {})
         self.outputs = OUTPUTS | {name.replace("_", "-"): value for name, value in outputs.items()}
-        super().__init__(world, {"kind": "Workflow", "metadata": metadata, "spec": spec | priority_of(template)})
+        workflow = {"kind": "Workflow", "metadata": metadata, "spec": spec | priority_of(template), "status": stored}
+        super().__init__(world, workflow)
         self.script = lambda node, pod: (
             End(outputs=self.outputs) if node.endswith(("preflight(0)", "notify(0)")) else None
         )
         assert not self.go().ended, self.status["message"]
+        stored[STORED_SPEC] = self.status[STORED_SPEC]
 
     @property
     def works(self) -> bool:

@@ -7,15 +7,12 @@ not block a run, but without a fallback the step receives the unresolved referen
 
 import re
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
-from tests.help import PROJECT
+from tests.help.workflows.rendered_templates import built, manifests
 
-FILES = sorted((PROJECT / "manifests/base/workflows").glob("*.yaml"))
 OUTPUT = re.compile(r"""\b(?:steps|tasks)\??(?:\.([\w-]+)|\.?\[['"]([\w-]+)['"]\])\??\.(?:outputs|exitCode)\b""")
 GLOBAL_OUTPUT = re.compile(r"workflow\.outputs(?!\?\.parameters\?\.(?:\['[\w-]+'\]|\w+) \?\? )")
 
@@ -42,9 +39,9 @@ def unsafe_reads(spec: dict[str, Any]) -> list[str]:
     return found
 
 
-@pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
-def test_no_template_reads_an_output_that_can_be_missing(file: Path) -> None:
-    spec = yaml.load(file.read_text(), yaml.CSafeLoader)["spec"]
+@pytest.mark.parametrize("name", manifests("WorkflowTemplate", "CronWorkflow"))
+def test_no_template_reads_an_output_that_can_be_missing(name: str) -> None:
+    spec = built(name)["spec"]
     assert unsafe_reads(spec.get("workflowSpec", spec)) == []
 
 

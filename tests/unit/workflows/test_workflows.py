@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import importlib
 import re
-from functools import cache
 from typing import Any
 
 import click
@@ -13,19 +12,13 @@ import pytest
 from steps.core.declare import StepCommand
 from steps.core.outputs import INTERNAL_PREFIX
 from steps.core.registry import COMMANDS
+from tests.help.workflows.rendered_templates import built, manifests
 from tiphys.rendering import built as rendered_manifests
 from tiphys.rendering import not_honoured
 
 TEMPLATES = ["deploy-cluster", "scale-cluster", "load-sample-data", "check-cluster"]
-FORMS = sorted(
-    manifest["metadata"]["name"] for _, _, manifest in rendered_manifests() if manifest["kind"] == "WorkflowTemplate"
-)
+FORMS = sorted(manifests("WorkflowTemplate"))
 REQUIRED_VALUES = {"cluster": "demo"}
-
-
-@cache
-def built(name: str) -> dict[str, Any]:
-    return dict(importlib.import_module(f"workflows.{name.replace('-', '_')}").build().to_dict())
 
 
 def command(name: str) -> StepCommand:

@@ -15,7 +15,7 @@ from click.testing import CliRunner, Result
 from steps.cli import main
 from steps.core import declare, template_version
 from steps.core.template_version import VARIABLE
-from tiphys.rendering import built
+from tests.help.workflows.rendered_templates import manifests
 from tiphys.runs.log_lines import error_in
 
 
@@ -65,7 +65,7 @@ def test_malformed_template_version_names_the_variable() -> None:
 
 
 def test_every_step_container_passes_the_template_version() -> None:
-    templates = [template for _, _, manifest in built() for template in manifest.get("spec", {}).get("templates", [])]
+    templates = [each for manifest in manifests("WorkflowTemplate").values() for each in manifest["spec"]["templates"]]
     containers = [template["container"] for template in templates if "container" in template]
     assert containers
     for container in containers:

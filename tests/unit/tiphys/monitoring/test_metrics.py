@@ -5,16 +5,15 @@ from __future__ import annotations
 import json
 import re
 from collections import defaultdict
-from functools import cache
 from typing import Any
 
 import pytest
 
+from tests.help.workflows.rendered_templates import manifests
 from tiphys.monitoring.alerts import ALERTS
 from tiphys.monitoring.dashboard import PANELS, Panel, dashboard
 from tiphys.monitoring.page import metrics_page
 from tiphys.monitoring.queries import series
-from tiphys.rendering import built
 from workflows.building.metrics import PREFIX
 from workflows.building.released_help import RELEASED_HELP
 
@@ -23,11 +22,9 @@ RESULT = re.compile(r"outputs\?\.parameters\?\.\['([\w-]+)'\]")
 PARAMETER = re.compile(r"workflow\.parameters\.([\w-]+)")
 
 
-@cache
 def specs() -> dict[str, dict[str, Any]]:
     """Return the spec of every WorkflowTemplate by its name."""
-    parsed = (manifest for _, _, manifest in built() if manifest["kind"] == "WorkflowTemplate")
-    return {manifest["metadata"]["name"]: manifest["spec"] for manifest in parsed}
+    return {name: manifest["spec"] for name, manifest in manifests("WorkflowTemplate").items()}
 
 
 def metrics_of(name: str) -> list[dict[str, Any]]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import copy
-import importlib
 import json
 import re
 from typing import Any
@@ -23,6 +22,7 @@ from steps.core.runbook import priority_of
 from steps.runbooks.reap.dead_letters import LABEL, matches_run, read
 from tests.help import PROJECT
 from tests.help.local.gateway import DRILL, template
+from tests.help.workflows.rendered_templates import built
 from tiphys.local.events.check import alternatives, check
 from tiphys.local.events.delivery import Backoff
 from tiphys.local.events.lua import ScriptError, run
@@ -299,8 +299,7 @@ def test_every_narrowed_parameter_exists_in_its_template() -> None:
 
 def test_every_withheld_parameter_exists_and_has_a_default() -> None:
     for name, withheld in WITHHELD.items():
-        result = importlib.import_module(f"workflows.{name.replace('-', '_')}").build().to_dict()
-        known = {p["name"]: p for p in result["spec"]["arguments"]["parameters"]}
+        known = {p["name"]: p for p in built(name)["spec"]["arguments"]["parameters"]}
         assert all("value" in known[parameter] for parameter in withheld)
 
 
