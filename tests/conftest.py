@@ -8,7 +8,7 @@ import os
 import signal
 import sys
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import suppress
+from contextlib import nullcontext
 from pathlib import Path
 from types import FrameType
 from typing import Any
@@ -19,11 +19,12 @@ import pytest
 
 from steps.core.polling import use_clock
 from tests.help import PROJECT
-from tests.help.both_versions import runs_on_both_versions
-from tests.help.memory_folder import use_memory_for_temporary_files
-from tests.help.programs.needed_programs import note_skip, require
+from tests.help.programs.needed_programs import require
+from tests.help.suite.leftovers import Leftovers
+from tests.help.suite.results import Results, SelectionCount
+from tests.help.suite.selection import check_quick_cases, is_left_out_case, runs_on_both_versions
 from tests.help.waiting import FastClock
-from tiphys.local.process.settings import PLATFORM_VARIABLE
+from tiphys.local.process.files import locked
 
 # Show the compared values if an assertion in a helper fails, as pytest does for test files.
 pytest.register_assert_rewrite(
@@ -50,8 +51,9 @@ gc.set_threshold(50_000)
 ASYNC_SECONDS = 200.0
 """Time limit for async tests. It is below pytest's timeout, whose traceback shows only the event loop."""
 
-MARK = "TIPHYS_TESTS"
-"""Environment variable that identifies the processes that a test run started."""
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--results", type=str, help="File that receives each result, instead of showing the progress.")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -65,12 +67,13 @@ def pytest_configure(config: pytest.Config) -> None:
     # Unset these variables, so that tests never use the developer's own platform or cluster.
     for name in ("TIPHYS_HOME", "KUBECONFIG"):
         os.environ.pop(name, None)
-    if not hasattr(config, "workerinput"):
-        os.environ[MARK] = str(os.getpid())
-        config.pluginmanager.register(WholeRun())
-        # Soak tests stay on disk, because some of them write much more data.
-        if config.option.markexpr.endswith("not soak"):
-            use_memory_for_temporary_files()
+    # With xdist, the main process receives the reports of all workers, but only the workers collect tests.
+    worker = getattr(config, "workerinput", {}).get("workerid")
+    if worker is None:
+        config.pluginmanager.register(Leftovers())
+        config.pluginmanager.register(Results(config.option.results))
+    if worker in (None, "gw0"):
+        config.pluginmanager.register(SelectionCount(config.option.results))
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:
@@ -83,69 +86,18 @@ def pytest_sessionstart(session: pytest.Session) -> None:
     signal.signal(signal.SIGTERM, interrupt)
 
 
-class WholeRun:
-    """Hooks that run only in the main pytest process.
-
-    With xdist, the main process receives the reports of all workers, but ignores their exit codes.
-    """
-
-    def __init__(self) -> None:
-        self.running: set[str] = set()
-
-    def pytest_runtest_logstart(self, nodeid: str) -> None:
-        self.running.add(nodeid)
-
-    def pytest_runtest_logfinish(self, nodeid: str) -> None:
-        self.running.discard(nodeid)
-
-    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        """Record each skipped test for `make test`, and each retried test for `make ci`."""
-        note_skip(report)
-        if report.outcome == "rerun" and (noted := os.environ.get("TIPHYS_RERUNS")):
-            with Path(noted).open("a") as file:
-                file.write(f"{report.nodeid} {_cause(report)}\n")
-
-    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
-        note_skip(report)
-
-    @pytest.hookimpl(trylast=True)
-    def pytest_sessionfinish(self, session: pytest.Session) -> None:
-        """Kill leftover processes and fail the run, because they could disturb the next one."""
-        for test in sorted(self.running):
-            print(f"\nInterrupted during {test}")
-        leftovers = _started_by(session)
-        for pid in leftovers:
-            with suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
-        if leftovers:
-            names = ", ".join(f"{pid} ({command})" for pid, command in leftovers.items())
-            print(f"\nKilled processes that tests left behind: {names}")
-            if session.exitstatus == pytest.ExitCode.OK:
-                session.exitstatus = pytest.ExitCode.TESTS_FAILED
-
-
-def _cause(report: pytest.TestReport) -> str:
-    """Return the location and the message of a failure on one line, for readers who see only the end of a CI log."""
-    crash = getattr(report.longrepr, "reprcrash", None)
-    text = f"{Path(crash.path).name}:{crash.lineno}: {crash.message}" if crash else report.longreprtext
-    return " ".join(text.split())[:500]
-
-
-def _started_by(session: pytest.Session) -> dict[int, str]:
-    """Return the running processes that belong to this test run, or to a platform in its temporary directory."""
-    folder = session.config._tmp_path_factory.getbasetemp()  # type: ignore[attr-defined]
-    marks = (f"{MARK}={os.getpid()}\0", f"{PLATFORM_VARIABLE}={folder}/")
-    found = {}
-    for process in Path("/proc").glob("[0-9]*"):
-        with suppress(OSError):  # The process has exited, or belongs to another user.
-            environment = "\0" + (process / "environ").read_text(errors="replace")
-            if int(process.name) != os.getpid() and any(f"\0{mark}" in environment for mark in marks):
-                found[int(process.name)] = (process / "cmdline").read_text(errors="replace").replace("\0", " ")[:100]
-    return found
+@pytest.hookimpl(wrapper=True)
+def pytest_pycollect_makeitem() -> Iterator[None]:
+    items = yield
+    if items and isinstance(items, list):
+        check_quick_cases(items)
+    return items
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark the tests that CI repeats on MySQL 8.4, and give each async test a time limit."""
+    """Add the markers that follow from rules, and give each async test a time limit."""
+    if is_left_out_case(item):
+        item.add_marker(pytest.mark.variation)
     if runs_on_both_versions(item):
         item.add_marker(pytest.mark.both_versions)
     # With this limit, a hang fails with a traceback of the waiting line.
@@ -170,11 +122,17 @@ def _bounded(test: Callable[..., Awaitable[None]]) -> Callable[..., Awaitable[No
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_collection() -> Iterator[None]:
-    """Freeze the objects created during test collection, so that the garbage collector does not keep scanning them."""
+def pytest_collection(session: pytest.Session) -> Iterator[None]:
+    """Let the workers collect one at a time, so that only the first compiles the modules and the others reuse them.
+
+    Afterwards, freeze the objects, so that the garbage collector does not keep scanning them.
+    """
+    is_worker = hasattr(session.config, "workerinput")
+    turn = locked(Path(session.config.option.basetemp).with_name("collection.lock")) if is_worker else nullcontext()
     gc.disable()
     try:
-        return (yield)
+        with turn:
+            return (yield)
     finally:
         gc.freeze()
         gc.enable()

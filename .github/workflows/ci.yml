@@ -5,6 +5,10 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
+    inputs:
+      command:
+        type: string
+        default: .ci/run
 
 permissions:
   contents: read
@@ -23,4 +27,4 @@ jobs:
           persist-credentials: false
       - name: Let git read the checkout, which belongs to the runner's user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: ${{ inputs.command || '.ci/run' }}

@@ -1,4 +1,4 @@
-name: Nightly soak tests
+name: Nightly tests
 
 on:
   schedule:
@@ -9,11 +9,11 @@ permissions:
   contents: read
 
 jobs:
-  soak:
+  tests:
     strategy:
       fail-fast: false
       matrix:
-        target: [soak-servers, soak-scenarios]
+        target: [test-all, soak-servers, soak-scenarios]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     # The same container as in ci.yml.

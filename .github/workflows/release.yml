@@ -28,7 +28,12 @@ jobs:
 
   test:
     needs: version
+    strategy:
+      matrix:
+        command: [.ci/run, make test-all]
     uses: ./.github/workflows/ci.yml
+    with:
+      command: ${{ matrix.command }}
 
   # Each architecture is built and started on its own hardware.
   image:

@@ -23,8 +23,14 @@ LAST = ("backup", "restore", "game_day")
 def pytest_itemcollected(item: pytest.Item) -> None:
     if not item.get_closest_marker("timeout"):
         item.add_marker(pytest.mark.timeout(ITEM_SECONDS))
-    # Each xdist worker starts its own platform. Group the tests so that only one worker deploys `demo`.
-    item.add_marker(pytest.mark.xdist_group("demo" if "demo" in item.fixturenames else "own-cluster"))
+    item.add_marker(pytest.mark.xdist_group(_group_of(item)))
+
+
+def _group_of(item: pytest.Item) -> str:
+    """Return the xdist group of a test. Each worker starts its own platform, and deploys `demo` if it needs it."""
+    if "demo" not in item.fixturenames:
+        return "own-cluster"
+    return "backups" if item.path.parent.name in ("backups", "restores") else "demo"
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

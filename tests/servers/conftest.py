@@ -12,7 +12,6 @@ import pytest
 from steps.clients.mysql.driver import tls_context
 from tests.help.backups.recovery import archive_bucket, archive_client, copy, second_server, source, standalone
 from tests.help.mysql.group import MEMBER, THREE, Server, as_new, group_as_new, mysql_group
-from tests.help.reruns import pytest_runtest_setup
 from tests.help.server_fixtures import (
     api,
     bucket,
@@ -24,6 +23,7 @@ from tests.help.server_fixtures import (
     own_api,
     own_moto_bucket,
 )
+from tests.help.suite.reruns import pytest_runtest_setup
 
 __all__ = [
     "api",
@@ -46,10 +46,7 @@ __all__ = [
 
 HERE = Path(__file__).parent
 ONE_MEMBER_GROUPS = ("one_member-0", "one_member-1", "one_member-2", "one_member-1")
-"""The group of a file that uses `one_member`, by a hash of its name. Two quarters with short tests share a group.
-
-Each group with a shared server needs its own worker (`WORKERS`), or the order of the tests on a server would vary.
-"""
+"""The group of a file that uses `one_member`, by a hash of its name. Two quarters with short tests share a group."""
 LONGEST = (
     "three_members",
     "one_member-0",
@@ -98,9 +95,19 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
     return result
 
 
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> None:
+    """Stop the shared servers at the end of each group.
+
+    That frees their memory, and the state in which a test finds a server does not depend on the number of workers.
+    """
+    if nextitem and nextitem.get_closest_marker("xdist_group") != item.get_closest_marker("xdist_group"):
+        item.session._setupstate.teardown_exact(None)
+
+
 @pytest.fixture(scope="session")
 def one_member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """A MySQL server in a group of one, shared by all tests of a worker."""
+    """A MySQL server in a group of one, shared by the files of an xdist group."""
     with mysql_group(tmp_path_factory.mktemp("one-member"), [MEMBER]) as servers:
         yield servers[0]
 
@@ -114,7 +121,7 @@ def server(one_member: Server) -> Server:
 
 @pytest.fixture(scope="session")
 def three_members(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Server]]:
-    """A group of three MySQL servers, shared by all tests of a worker."""
+    """A group of three MySQL servers, shared by the files of an xdist group."""
     with mysql_group(tmp_path_factory.mktemp("three-members"), THREE) as servers:
         yield servers
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.help.programs.needed_programs import MISSING_FEATURE
+from tests.help.suite.results import MISSING_FEATURE
 from tiphys.local.mysql import packages
 
 INTRODUCED = {

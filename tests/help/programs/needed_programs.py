@@ -1,9 +1,6 @@
-"""Installs and finds the programs that tests need, and reports the tests that were skipped.
+"""Installs and finds the programs that tests need.
 
-Run it with `python -m` and one of these commands:
-
-install [PROGRAM...]    install the missing programs; the default is those of `make test`
-report                  list what was skipped, and fail if it is too much
+Run it with `python -m` to install those of `make test`, or the programs that its arguments name.
 """
 
 from __future__ import annotations
@@ -13,10 +10,8 @@ import os
 import shutil
 import subprocess
 import sys
-from collections import Counter
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 
@@ -28,14 +23,6 @@ PROGRAMS = ("versitygw", "helm", "kubectl", "promtool", "prometheus-alertmanager
 """The programs that `make test` needs besides MySQL."""
 PARTIAL = "TIPHYS_PARTIAL"
 """Environment variable that accepts a partial run if it is 1."""
-SKIPS = "TIPHYS_SKIPS"
-"""Environment variable that names the file in which all processes of `make test` note what they left out."""
-SKIPPED = "skipped in "
-"""The start of a note about a test. The other notes are about programs."""
-MISSING_FEATURE = "needs a feature of MySQL"
-"""The start of the reason for a skip that the MySQL version causes. These skips do not count towards `MOST_SKIPS`."""
-MOST_SKIPS = 20
-"""The number of tests that a complete run may skip, for example because the machine has no IPv6."""
 BUILD_SECONDS = 1800.0
 INSTALL_ERRORS = (
     build.BuildFailed,
@@ -101,51 +88,9 @@ def _try_to_install(program: str) -> bool:
         if not is_partial():
             message += f" {ADVICE}"
         print(message, file=sys.stderr, flush=True)
-        _note(message)
         return False
     return True
 
 
-def note_skip(report: pytest.TestReport | pytest.CollectReport) -> None:
-    """Note the file and the reason if the report is about a skipped test or module."""
-    if report.skipped and not hasattr(report, "wasxfail"):
-        _, _, reason = report.longrepr
-        _note(f"{SKIPPED}{report.fspath}: {reason.removeprefix('Skipped: ')}")
-
-
-def _note(text: str) -> None:
-    if path := os.environ.get(SKIPS):
-        with Path(path).open("a") as file:
-            file.write(" ".join(text.split()) + "\n")
-
-
-def report() -> int:
-    """Print the skipped tests and the programs that could not be installed, and return the exit code."""
-    path = Path(os.environ[SKIPS])
-    notes = path.read_text().splitlines() if path.exists() else []
-    skips = Counter(note for note in notes if note.startswith(SKIPPED))
-    for note, count in sorted(skips.items()):
-        print(f"{count:4} {note}")
-    for note in notes:
-        if note not in skips:
-            print(note)
-    counted = sum(count for note, count in skips.items() if f": {MISSING_FEATURE} " not in note)
-    if is_partial():
-        print(f"{PARTIAL}=1 accepts a partial run. Skipped tests: {skips.total()}.")
-    elif counted > MOST_SKIPS:
-        print(
-            f"{counted} tests were skipped, but a complete run skips at most {MOST_SKIPS}. "
-            f"Correct the causes above, or set {PARTIAL}=1 to accept a partial run."
-        )
-        return 1
-    return 0
-
-
 if __name__ == "__main__":
-    match sys.argv[1:]:
-        case ["install", *names]:
-            sys.exit(install(names or PROGRAMS))
-        case ["report"]:
-            sys.exit(report())
-        case _:
-            sys.exit(__doc__)
+    sys.exit(install(sys.argv[1:] or PROGRAMS))

@@ -107,6 +107,7 @@ def backup(platform: Platform, demo: str) -> Iterator[Backup]:
     set_scheduler(platform, demo, "ON")
 
 
+@pytest.mark.variation
 def test_restore_replaces_an_existing_table_only_with_replace(platform: Platform, demo: str, backup: Backup) -> None:
     run_sql(platform, demo, "DELETE FROM employees.titles LIMIT 100")
     refused = platform.run("restore", cluster=demo, backup=backup.name, tables="employees.titles")
@@ -181,6 +182,7 @@ def test_valid_backup_passes_verification_and_the_scratch_cluster_is_deleted(
     assert scratch_objects(platform) == []
 
 
+@pytest.mark.variation
 def test_prune_removes_the_older_backup_and_keeps_the_newest(platform: Platform, demo: str, backup: Backup) -> None:
     rules = {"keep_last": 1, "keep_daily": 0, "keep_weekly": 0, "keep_monthly": 0}
     done = platform.succeeds("prune-backups", cluster=demo, dry_run="false", **rules)

@@ -75,6 +75,7 @@ def deployed(platform: Platform) -> Iterator[None]:
     delete(platform.kube)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("delete_secret", [True, pytest.param(False, marks=pytest.mark.soak)])
 def test_redeployed_cluster_keeps_its_rows(platform: Platform, deployed: None, delete_secret: bool) -> None:
     delete(platform.kube)

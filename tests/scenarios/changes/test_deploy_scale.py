@@ -70,6 +70,7 @@ def test_deploying_fewer_servers_is_refused_and_suggests_scale_cluster(platform:
     assert topology(platform, demo).online == 3
 
 
+@pytest.mark.variation
 def test_deploy_fails_if_the_operator_rejects_the_version(platform: Platform) -> None:
     with recorded(platform.home, "too-new") as changes:
         done = platform.run("deploy-cluster", cluster="too-new", version="99.0.0", timeout_seconds=120)

@@ -32,6 +32,7 @@ def variable(platform: Platform, cluster: str, name: str) -> object:
         return query(connection, f"SELECT @@global.{name}")[0][0]
 
 
+@pytest.mark.variation
 def test_a_dynamic_setting_needs_no_restart(platform: Platform, solo: str) -> None:
     before = pod_uid(platform, solo)
     platform.succeeds("set-config", cluster=solo, settings="max_connections=300, wait_timeout=600")
@@ -40,6 +41,7 @@ def test_a_dynamic_setting_needs_no_restart(platform: Platform, solo: str) -> No
     assert pod_uid(platform, solo) == before
 
 
+@pytest.mark.variation
 def test_a_restart_is_refused_without_allow_outage(platform: Platform, solo: str) -> None:
     before = pod_uid(platform, solo), platform.kube.cluster(solo)["spec"]
     for refused in (
@@ -51,6 +53,7 @@ def test_a_restart_is_refused_without_allow_outage(platform: Platform, solo: str
     assert (pod_uid(platform, solo), platform.kube.cluster(solo)["spec"]) == before
 
 
+@pytest.mark.variation
 def test_a_static_setting_restarts_the_only_server(platform: Platform, solo: str) -> None:
     done = platform.succeeds("set-config", cluster=solo, settings="back_log=123", allow_outage="true")
     assert done.outputs["restarted"] == "solo-0"

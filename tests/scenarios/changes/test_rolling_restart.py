@@ -50,6 +50,7 @@ def promote_unregistered_member(platform: Platform, cluster: str) -> str:
     raise AssertionError(f"in all {TRIES} attempts, the operator registered the member before it became the primary")
 
 
+@pytest.mark.variation
 def test_unregistered_primary_blocks_runbooks_until_switch_primary_repairs_it(platform: Platform, demo: str) -> None:
     unregistered = promote_unregistered_member(platform, demo)
     registered = topology(platform, demo).secondaries[0].pod
@@ -73,6 +74,7 @@ def test_unregistered_primary_blocks_runbooks_until_switch_primary_repairs_it(pl
     wait_for(lambda: not snapshot(platform, demo).pending.reasons(), "the operator to register all members")
 
 
+@pytest.mark.variation
 def test_rolling_restart_replaces_every_pod_without_losing_writes(
     platform: Platform, demo: str, changes: Changes
 ) -> None:

@@ -21,10 +21,10 @@ from tests.scenarios.conformance.conformance_situations import SITUATIONS, Situa
 from tiphys.clients.cluster import Address, Cluster
 from tiphys.clients.s3 import bucket_of
 
-pytestmark = pytest.mark.timeout(3 * RUN_SECONDS)
+pytestmark = [pytest.mark.variation, pytest.mark.timeout(3 * RUN_SECONDS)]
 
 CHEAP = ("set-config", "switch-primary", "undo-transaction")
-"""The runbooks that `make test` checks completely. For the others, it checks only the dry run."""
+"""The runbooks that `make test-all` checks completely. For the others, it checks only the dry run."""
 CHANGES = get_args(Change)
 RESTARTS = {Disruption.CREATE, Disruption.RESTART, Disruption.KILL, Disruption.FAULT}
 

@@ -11,7 +11,7 @@ import pytest
 from tests.help.orchestration.notify import receiving, secret
 from tests.help.scenarios.platform_run import UNSYNCED
 from tests.help.scenarios.resource_faults import MEMORY, limited_cluster
-from tests.help.soak import soak_but
+from tests.help.suite.selection import soak_but
 from tests.scenarios.incidents import faults as f
 from tests.scenarios.incidents.automatic import allowing_repairs, repair_after
 from tests.scenarios.incidents.driver import end_incident
@@ -98,6 +98,7 @@ def sites(platform):
         yield found
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("name", soak_but(QUICK, INCIDENTS))
 def test_first_advice_ends_the_incident(sites, name):
     kind, faults, cause, cures = INCIDENTS[name]
@@ -120,6 +121,7 @@ def test_first_advice_ends_the_incident(sites, name):
 HEALED = {"member-left", "outage", *(name for name in INCIDENTS if "full-volume" in name)}
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("name", soak_but(["read-only"], INCIDENTS))
 def test_automatic_repair_ends_the_incident_or_leaves_it_to_a_person(sites, name):
     kind, faults, cause, _ = INCIDENTS[name]

@@ -18,6 +18,7 @@ pytestmark = pytest.mark.both_versions
 PAGE = PROJECT / "docs/python-api.md"
 
 
+@pytest.mark.variation
 def test_the_documented_runbook_analyzes_tables_and_releases_the_lock(platform, demo, tmp_path):
     for code, name in re.findall(r"```python\n(# (\S+)\n.*?)```", PAGE.read_text(), re.DOTALL):
         code = code.replace("registry.example.com/analyze-tables:1", IMAGE).replace("/app/", f"{tmp_path}/")
@@ -77,6 +78,7 @@ print(template.to_yaml())
 """
 
 
+@pytest.mark.variation
 def test_custom_rollback_runs_in_the_exit_handler_and_reap_never_skips_it(platform, demo, tmp_path):
     def state():
         cluster = platform.kube.cluster(demo)

@@ -39,6 +39,7 @@ def install(folder: Path) -> Path:
     return folder / "bin" / "tiphys"
 
 
+@pytest.mark.variation
 def test_the_installed_demo_runs_in_an_empty_folder_with_all_its_ports_taken(tmp_path: Path) -> None:
     program, empty = install(tmp_path), tmp_path / "empty"
     empty.mkdir()

@@ -76,6 +76,7 @@ def assert_nothing_is_left(platform, cluster):
     assert not journal.entries(kube) and not cluster_lock.read(kube.cluster(cluster))
 
 
+@pytest.mark.variation
 def test_printed_commands_undo_a_cascade_with_and_without_a_backup(platform, cluster, shop):
     def tiphys(*words):
         done = platform.tiphys(*words)

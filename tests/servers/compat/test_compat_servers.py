@@ -46,6 +46,7 @@ async def test_set_finalizer_adds_and_removes_a_finalizer(api):
             assert ("a.b/c" in (metadata.get("finalizers") or [])) is present
 
 
+@pytest.mark.variation
 def test_take_over_works_on_a_connection(server):
     gtids = "11111111-2222-3333-4444-555555555555:1-3"
     with closing(server.connect()) as connection:

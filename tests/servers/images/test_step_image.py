@@ -52,6 +52,7 @@ def removed() -> list[str]:
     return names
 
 
+@pytest.mark.variation
 def test_no_step_imports_what_the_image_leaves_out(tmp_path: Path) -> None:
     unreachable = {
         "apiVersion": "v1",

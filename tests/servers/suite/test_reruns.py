@@ -6,7 +6,11 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.help import reruns as rerun_help
+import pytest
+
+from tests.help.suite import reruns as rerun_help
+
+pytestmark = pytest.mark.variation
 
 TESTS = """
 import pytest

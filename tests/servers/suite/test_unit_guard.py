@@ -7,7 +7,11 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.help import PROJECT
+
+pytestmark = pytest.mark.variation
 
 CONFTEST = PROJECT / "tests/unit" / "conftest.py"
 TESTS = """

@@ -1,12 +1,17 @@
 """Tests of the parallel pytest worker behaviour that `make ci` depends on."""
 
+import json
 import os
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.help import PROJECT
+
+pytestmark = pytest.mark.variation
 
 TESTS_FOLDER = PROJECT / "tests"
 TESTS = """
@@ -23,10 +28,11 @@ def test_leaves_a_process():
 def test_rerun_is_counted_once_and_leftover_process_fails_the_run(tmp_path: Path) -> None:
     shutil.copy(TESTS_FOLDER / "conftest.py", tmp_path)
     (tmp_path / "test_it.py").write_text(TESTS)
-    command = [sys.executable, "-m", "pytest", "-n1", "--reruns=1", f"--basetemp={tmp_path / 'tmp'}"]
-    environment = {**os.environ, "TIPHYS_RERUNS": str(tmp_path / "reruns"), "PYTHONPATH": str(PROJECT)}
+    command = [sys.executable, "-m", "pytest", "-n1", "--reruns=1", "--basetemp=tmp", "--results=results"]
+    environment = {**os.environ, "PYTHONPATH": str(PROJECT)}
     done = subprocess.run(command, capture_output=True, text=True, timeout=240, cwd=tmp_path, env=environment)
     assert "2 passed" in done.stdout and "(sleep 300 )" in done.stdout, done.stdout + done.stderr
     assert done.returncode == 1
-    [rerun] = (tmp_path / "reruns").read_text().splitlines()
-    assert rerun.startswith("test_it.py::test_passes_the_second_time test_it.py:5: assert 1 == 2")
+    results = [json.loads(line) for line in (tmp_path / "results").read_text().splitlines()]
+    assert [result["outcome"] for result in results] == ["selected", "rerun", "passed", "passed"]
+    assert results[1]["reason"].startswith("test_it.py:5: assert 1 == 2")

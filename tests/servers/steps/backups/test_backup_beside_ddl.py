@@ -155,6 +155,7 @@ def backup(monkeypatch, bucket):
     return Backup(monkeypatch, bucket)
 
 
+@pytest.mark.quick_cases("CREATE TABLE shop.new (id INT PRIMARY KEY)-1")
 @pytest.mark.parametrize(
     ("statements", "attempts"),
     [
@@ -183,6 +184,7 @@ def test_backup_beside_ddl_restores_to_its_gtid_set(shop, backup, second_server,
     assert backup.attempts == attempts
 
 
+@pytest.mark.variation
 def test_ddl_on_a_table_that_was_read_keeps_the_snapshot(shop, backup, second_server, monkeypatch):
     before, process = (gtids(PRIMARY), contents(PRIMARY)), workers.Reader._process
 
@@ -210,6 +212,7 @@ def second_attempt(backup, monkeypatch):
         yield
 
 
+@pytest.mark.variation
 def test_second_attempt_makes_only_ddl_wait_on_the_primary(shop, backup, second_server, monkeypatch):
     statements = SWAP, "ALTER TABLE shop.big DROP COLUMN v", "TRUNCATE shop.parts"
     with ThreadPoolExecutor(3) as pool, second_attempt(backup, monkeypatch):
@@ -222,6 +225,7 @@ def test_second_attempt_makes_only_ddl_wait_on_the_primary(shop, backup, second_
     assert backup.restored(second_server) == expected
 
 
+@pytest.mark.variation
 def test_ddl_of_a_runbook_does_not_wait_for_the_second_attempt(shop, backup, second_server, monkeypatch):
     with second_attempt(backup, monkeypatch):
         expected = gtids(PRIMARY), contents(PRIMARY)
@@ -230,6 +234,7 @@ def test_ddl_of_a_runbook_does_not_wait_for_the_second_attempt(shop, backup, sec
     assert backup.restored(second_server) == expected
 
 
+@pytest.mark.variation
 def test_runbook_that_swaps_the_table_being_read_ends_a_backup_of_the_primary(shop, backup, monkeypatch):
     monkeypatch.setattr(watchdog, "BLOCKED_SECONDS", 600)
     with backup.running("member-0"):
@@ -240,6 +245,7 @@ def test_runbook_that_swaps_the_table_being_read_ends_a_backup_of_the_primary(sh
     assert not backup.folders
 
 
+@pytest.mark.variation
 def test_switchover_releases_waiting_ddl_and_keeps_the_backup(shop, backup, monkeypatch):
     with ThreadPoolExecutor(1) as pool, second_attempt(backup, monkeypatch):
         ddl = pool.submit(sql, PRIMARY, "CREATE TABLE shop.new (id INT PRIMARY KEY)")
@@ -251,6 +257,7 @@ def test_switchover_releases_waiting_ddl_and_keeps_the_backup(shop, backup, monk
     assert "new" not in backup.manifest.tables["shop"]
 
 
+@pytest.mark.variation
 def test_switchover_ends_a_backup_of_the_primary(shop, backup):
     with backup.running("member-0"):
         switch_to(OTHER, PRIMARY)

@@ -322,6 +322,7 @@ def test_every_column_type_round_trips(server: Server, moto_bucket: Bucket, conn
     assert {t: query(connection, f"CHECKSUM TABLE {quoted(t)}")[0][1] for t in tables} == before
 
 
+@pytest.mark.variation
 def test_rows_much_longer_than_the_statistics_suggest_round_trip(
     server: Server, moto_bucket: Bucket, connection: Any, tmp_path: Path
 ) -> None:
@@ -364,6 +365,7 @@ def test_row_near_max_allowed_packet_is_dumped(server: Server, moto_bucket: Buck
     assert four == [b"4", base64.b64encode(b"last"), b"one"]
 
 
+@pytest.mark.variation
 def test_backup_of_a_read_only_server_succeeds_and_adds_no_gtid(
     shop: tuple[Manifest, dict[str, bytes]], moto_bucket: Bucket, connection: Any
 ) -> None:

@@ -38,7 +38,7 @@ from tests.help.cluster.installation import US, in_our_pod
 from tests.help.mysql.group import ROOT, Server
 from tests.help.s3.faults import ALWAYS, Fault, Proxy, bucket_of, retries
 from tests.help.s3.faults import Server as S3Server
-from tests.help.soak import soak_but
+from tests.help.suite.selection import soak_but
 
 TABLES = ("shop.large", "shop.small")
 
@@ -190,6 +190,7 @@ TRANSIENT = {
 }
 
 
+@pytest.mark.variation
 @pytest.mark.usefixtures("no_backups", "populated")
 @pytest.mark.parametrize("fault", soak_but(["part interrupted", "manifest response lost", "listing fails"], TRANSIENT))
 def test_backup_succeeds_after_a_transient_fault(
@@ -223,6 +224,7 @@ PERSISTENT = {
 }
 
 
+@pytest.mark.quick_cases("all requests fail", "manifest rejected", "server unreachable")
 @pytest.mark.usefixtures("no_backups", "populated")
 @pytest.mark.parametrize("fault", PERSISTENT)
 def test_backup_with_a_persistent_fault_never_looks_complete(
@@ -280,6 +282,7 @@ READ_FAULTS = {
 }
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("fault", soak_but(["slow down", "chunk interrupted", "listing fails"], READ_FAULTS))
 def test_restore_succeeds_after_a_transient_fault(
     target: Server,
@@ -297,6 +300,7 @@ def test_restore_succeeds_after_a_transient_fault(
     assert checksums(target) == sums
 
 
+@pytest.mark.variation
 def test_restore_interrupted_by_s3_stays_unfinished_and_resumes(
     target: Server, sums: dict[str, int], proxied: Bucket, faulty: tuple[S3Server, Proxy], manifest: Manifest
 ) -> None:
@@ -437,6 +441,7 @@ def test_encrypted_backup_restores_only_with_its_key(
         assert checksums(target) == sums
 
 
+@pytest.mark.variation
 @pytest.mark.usefixtures("no_backups", "populated")
 @pytest.mark.parametrize("failing", [(), ("PUT",), ("PUT", "DELETE")], ids=["finished", "cleaned up", "left over"])
 def test_encrypted_backup_has_a_namespace_marker_only_while_it_is_unfinished(

@@ -21,6 +21,8 @@ from tests.help.backups.server import STANDALONE, alone, unique_cluster
 from tests.help.backups.server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from tests.help.mysql.group import ROOT, Server
 
+pytestmark = pytest.mark.variation
+
 FEW = 20
 
 

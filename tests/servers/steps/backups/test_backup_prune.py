@@ -314,6 +314,7 @@ def test_removal_is_undone_if_a_reader_starts_meanwhile(bucket: Bucket) -> None:
     assert bucket.keys(f"backups/{name}/") == before and bucket.keys("removing/") == {}
 
 
+@pytest.mark.quick_cases("tiphys")
 @pytest.mark.parametrize("method", ["tiphys", "operator"])
 def test_interrupted_removal_leaves_a_complete_backup_or_none(bucket: Bucket, method: str) -> None:
     newest = put(bucket, 0)

@@ -72,6 +72,7 @@ def round_trip(admin: Any, bucket: Bucket, statements: Iterable[str], settings: 
     assert not problems, "\n".join(problems)
 
 
+@pytest.mark.variation
 def test_regression_schema_round_trips(admin: Any, bucket: Bucket) -> None:
     round_trip(admin, bucket, REGRESSIONS, TARGET_SETTINGS)
     assert query(admin, "SELECT my_shop.writes()") == [(1,)]
@@ -85,6 +86,7 @@ def test_partial_revokes_is_read_regardless_of_server_wide_limits(admin: Any) ->
     assert partial_revokes.is_enabled(MEMBER, ROOT)
 
 
+@pytest.mark.variation
 def test_non_innodb_tables_are_restored_into_a_group(admin, bucket):
     comment = "ENGINE=MyISAM ROW_FORMAT=FIXED"
     for statement in (

@@ -105,6 +105,7 @@ def keyed(server: Server, bucket: Bucket) -> Manifest:
     return backed_up(bucket, "keyed", bytes_per_chunk=60_000)
 
 
+@pytest.mark.quick_cases("keyless", "mixed")
 @pytest.mark.parametrize("table", [*KEYS, *UNSPLIT])
 def test_every_row_is_in_one_chunk(keyed: Manifest, bucket: Bucket, connection: Any, table: str) -> None:
     chunks = lines(bucket, keyed, f"keyed@{table}")
@@ -121,6 +122,7 @@ def test_every_row_is_in_one_chunk(keyed: Manifest, bucket: Bucket, connection: 
         assert first == "k"
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("table", [*KEYS, "labels"])
 def test_rereading_each_chunk_by_key_range_gives_the_same_hash(keyed: Manifest, connection: Any, table: str) -> None:
     chunks = keyed.chunks(f"keyed@{table}")
@@ -191,6 +193,7 @@ def new_chunks(bucket: Bucket, before: set[str]) -> list[str]:
     return [key for key in bucket.keys("backups/") if key not in before and key.endswith(".zst")]
 
 
+@pytest.mark.variation
 def test_ddl_is_blocked_during_a_backup_but_writes_are_not(slow: Any, bucket: Bucket) -> None:
     pausing, thread, result = start_paused_backup(bucket)
     query(slow, "SET SESSION lock_wait_timeout = 1")
@@ -237,6 +240,7 @@ def test_server_releases_the_instance_lock_of_an_idle_client(connection: Any, mo
             snapshot.check()
 
 
+@pytest.mark.variation
 def test_slow_backup_keeps_the_instance_lock(slow: Any, bucket: Bucket, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dump_snapshot, "IDLE_TIMEOUT_SECONDS", 2)
     monkeypatch.setattr(dump, "LOCK_CHECK_SECONDS", 0.5)
@@ -296,6 +300,7 @@ def start(bucket: Bucket, schema: str, *options: str) -> subprocess.Popen[bytes]
     )
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(("memory", "parallel"), [pytest.param(256, 4, marks=pytest.mark.soak), (160, 16)])
 def test_peak_memory_stays_within_the_limit_with_large_rows(
     server: Server, bucket: Bucket, connection: Any, memory: int, parallel: int
@@ -405,6 +410,7 @@ def test_restore_finds_existing_objects_despite_restrictive_global_settings(serv
     assert "zzz" in existing.schemas and ("zzz", "here") in existing.tables
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("include", "unmatched"),
     [
@@ -422,6 +428,7 @@ def test_include_that_matches_nothing_is_rejected(
     assert set(bucket.keys("")) == before
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("include", ["db.dot", "`db.dot`", "db.dot.t", "`db.dot`.t", "`db.dot`.`t`", "db.*.t"])
 def test_include_accepts_a_schema_name_with_a_dot(bucket: Bucket, connection: Any, include: str) -> None:
     query(connection, "CREATE SCHEMA IF NOT EXISTS `db.dot`")

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import importlib
 import json
 from contextlib import closing
-from copy import deepcopy
 from datetime import UTC, datetime, timedelta
-from functools import cache
 from typing import Any
 
 import pytest
@@ -32,26 +29,17 @@ from steps.runbooks.start_for_clusters import step as schedule
 from steps.runbooks.start_for_clusters.step import age_problem, start_for_clusters
 from tests.help.local.engine_simulation import Play, World
 from tests.help.s3.faults import Proxy, Server, bucket_of
+from tests.help.workflows.rendered_templates import built, manifests
 from tests.help.workflows.roles import documents, may
-from tiphys import rendering
 from tiphys.rendering import not_honoured
 
 CRONS = {"nightly-backup": "backup", "weekly-verify-backup": "verify-backup", "daily-prune-backups": "prune-backups"}
 NOW = datetime.now(UTC)
 
 
-@cache
-def _render(name: str) -> dict[str, Any]:
-    return dict(importlib.import_module(f"workflows.{name.replace('-', '_')}").build().to_dict())
-
-
-def built(name: str) -> dict[str, Any]:
-    return deepcopy(_render(name))
-
-
 @pytest.fixture(scope="module")
 def templates() -> list[dict[str, Any]]:
-    return [manifest for _, _, manifest in rendering.built() if manifest["kind"] == "WorkflowTemplate"]
+    return [built(name) for name in manifests("WorkflowTemplate")]
 
 
 def cluster(name: str, annotations: dict[str, str] | None = None, **labels: str) -> dict[str, Any]:
@@ -262,6 +250,7 @@ def test_the_schedule_names_no_cluster_and_never_overlaps(name: str) -> None:
     assert not_honoured({f"{name}.yaml": manifest}) == []
 
 
+@pytest.mark.variation
 def test_template_accounts_exist_and_can_write_results_and_list_clusters(templates: list[dict[str, Any]]) -> None:
     accounts = {item["metadata"]["name"] for item in documents("service-accounts.yaml")}
     bound = [item for item in documents("roles.yaml") if item["kind"] == "RoleBinding"]
@@ -288,6 +277,7 @@ def test_backup_accounts_cannot_change_a_cluster() -> None:
 TEMPLATES = ("backup", "restore", "prune-backups", "failover-drill", "scale-cluster", "verify-backup")
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("holder", ["failover-drill", "restore", "backup"])
 def test_scheduled_backup_waits_for_the_run_that_holds_the_cluster_mutex(holder: str) -> None:
     world = World(

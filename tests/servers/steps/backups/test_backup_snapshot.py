@@ -54,6 +54,7 @@ def writers(shop: None) -> Iterator[None]:
         thread.join()
 
 
+@pytest.mark.quick_cases("older-server")
 @pytest.mark.parametrize("exact", [True, False], ids=["new-server", "older-server"])
 def test_all_readers_see_the_state_of_the_gtid_set(
     connection: Any, writers: None, monkeypatch: pytest.MonkeyPatch, exact: bool

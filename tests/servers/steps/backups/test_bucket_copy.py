@@ -102,6 +102,7 @@ def skipped(capsys):
     return [line["backup"] for line in lines if line["event"] == "backup-passed-over"]
 
 
+@pytest.mark.quick_cases("hole-and-status-ahead")
 @pytest.mark.parametrize(
     ("kind", "numbers"),
     [("pieces", (4, 5, 6)), ("pieces", (4,)), ("pieces", (4, 6)), ("files", (4,)), ("files", (4, 5, 6))],
@@ -123,6 +124,7 @@ def test_time_just_before_a_missing_file_is_reached(shop):
     assert plan(shop, until=time_of(shop, 4) - timedelta.resolution).gtids == shop.gtids(2, 3)
 
 
+@pytest.mark.variation
 def test_advice_starts_from_a_backup_after_the_hole(shop):
     newer = shop.back_up(4)
     lose(shop, "pieces", 3, 6)
@@ -130,6 +132,7 @@ def test_advice_starts_from_a_backup_after_the_hole(shop):
     assert (found.backup.name, found.gtids) == (newer, shop.gtids(5))
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("numbers", [(2,), (0, 1, 2), range(1, 7), range(7)], ids=["next", "first", "later", "all"])
 def test_backup_alone_is_advised_if_nothing_can_be_replayed(shop, numbers):
     lose(shop, "pieces", *numbers)
@@ -155,6 +158,7 @@ def test_advice_keeps_the_arguments_for_the_new_cluster(shop, find, monkeypatch)
     assert [advised_parameters(error.value).get(name) for name in given] == ["80Gi", "1", None]
 
 
+@pytest.mark.variation
 def test_bundle_replaces_missing_objects(shop):
     write_bundle(shop.archive, 0)
     lose(shop, "pieces", 3, 6)

@@ -118,6 +118,7 @@ def test_kubeconfig_and_pod_give_the_same_id(tmp_path):
             assert installation.installation_id(str(tmp_path / "config")) == expected
 
 
+@pytest.mark.quick_cases("same location-", "same location-81533eba56ba")
 @pytest.mark.parametrize("owner", ["", THEM])
 @pytest.mark.parametrize("bucket", ["outside our prefix", "same location"])
 def test_nothing_of_another_installation_is_deleted(root, team, age, prune, owner, bucket):
@@ -159,6 +160,7 @@ def test_older_backups_under_the_prefix_are_pruned_unless_another_installation_w
     assert name_of(6) not in names(team)
 
 
+@pytest.mark.variation
 def test_adoption_is_previewed_remembered_and_limited_to_existing_data(root, team, age, prune):
     generated, _ = archive(root, 200, THEM)
     unknown, adopted = put_backup(root, 9), put_backup(root, 2, owner=THEM)
@@ -176,6 +178,7 @@ def test_adoption_is_previewed_remembered_and_limited_to_existing_data(root, tea
         prune(team, adopt="true")
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("their_backup", "our_since", "our_last_run", "their_last_run", "removed"),
     [(47, 47, 1, None, 1), (32, 99, 1, None, 0), (99, 10, 1, None, 0), (99, 99, 20, None, 0), (99, 99, 1, 2, 0)],
@@ -211,6 +214,7 @@ def test_lost_installation_with_rules_is_not_pruned_with_the_defaults(root, prun
     assert prune(root).removed == 5
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("annotation", ["", None], ids=["annotation removed", "cluster deleted"])
 def test_last_rules_apply_until_they_are_reset(root, team, prune, annotation):
     for minutes in range(8):

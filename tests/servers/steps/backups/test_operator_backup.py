@@ -47,7 +47,7 @@ from tiphys.local.platform.access import write_kubeconfig
 from tiphys.local.s3.credentials import load_or_make
 from tiphys.local.s3.state import wait_until_ready
 
-pytestmark = pytest.mark.usefixtures("versitygw")
+pytestmark = [pytest.mark.variation, pytest.mark.usefixtures("versitygw")]
 
 SUMS = {"customer": 2820272405, "orders": 3656933838, "log_unique": 2899731556, "code": 3554093661, "vacant": 0}
 ROOT = Credentials("root", "only for tests")

@@ -110,6 +110,7 @@ def test_damaged_dump_is_kept_and_the_error_gives_its_location(bucket):
     assert not bucket.keys(f"{OPERATOR_REQUESTS}/")
 
 
+@pytest.mark.variation
 def test_complete_dump_becomes_a_backup(bucket):
     cluster = Cluster(bucket, (RUNNING, {}), (COMPLETED, FILES))
     assert run(cluster).pod == "demo-1"
@@ -134,6 +135,7 @@ def test_unfinished_dump_is_deleted_if_the_mysqlbackup_is_deleted(bucket):
     assert not bucket.keys("")
 
 
+@pytest.mark.variation
 def test_backup_succeeds_on_the_operators_second_attempt(bucket):
     """MySQL Shell dumps only into an empty folder, so the files of the failed first attempt must be deleted."""
     cluster = Cluster(bucket, (RUNNING, HALF), (FAILED, {}), (FAILED, {}), (AGAIN, {}), (COMPLETED, FILES))
@@ -171,6 +173,7 @@ def test_wait_for_a_second_attempt_times_out(bucket):
     assert cluster.find("jobs", NAME)["spec"] == {"suspend": True}
 
 
+@pytest.mark.variation
 def test_next_run_suspends_the_job_of_a_killed_run(bucket):
     cluster = Cluster(bucket)
     earlier = replace(REQUEST, name="demo-20261120-163000", workflow="run-0")

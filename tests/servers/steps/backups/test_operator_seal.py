@@ -42,6 +42,7 @@ def chunk(bucket: Bucket) -> str:
     return max((key for key in keys if parse_chunk_name(key.rpartition("/")[2])), key=lambda key: keys[key])
 
 
+@pytest.mark.variation
 def test_mysql_shell_dump_gets_a_correct_manifest(bucket: Bucket) -> None:
     manifest = write_manifest(bucket, NAME, ORIGIN)
     assert manifest == Manifest.parse(bucket.get(backup_prefix(NAME) + MANIFEST))
@@ -66,6 +67,7 @@ def test_mysql_shell_dump_gets_a_correct_manifest(bucket: Bucket) -> None:
     assert all(each.sha256 for each in plan.chunks) and sum(table.rows or 0 for table in plan.tables) == manifest.rows
 
 
+@pytest.mark.variation
 def test_chunk_larger_than_one_mib_has_several_index_entries(bucket: Bucket) -> None:
     rows, name = b"x" * 99 + b"\n", "shop@vacant@@0.tsv.zst"
     data = rows * 24_533
@@ -132,6 +134,7 @@ def no_table(bucket: Bucket) -> None:
     bucket.delete(f"{backup_prefix(NAME)}shop@orders.sql")
 
 
+@pytest.mark.quick_cases("other_rows-contains 6 bytes of rows, but the metadata reports")
 @pytest.mark.parametrize(
     ("damage", "message"),
     [

@@ -253,6 +253,7 @@ def test_channels_of_the_source_are_removed_but_not_those_of_a_running_mysql_she
     assert {channel for (channel,) in left} == shell
 
 
+@pytest.mark.variation
 def test_server_without_the_group_replication_plugin_has_no_replica_role_to_undo(stored, tmp_path):
     unpack(stored, tmp_path / "data", 2, lambda size: None)
     with clone_server(tmp_path / "copy", COPY, tmp_path / "data", PLAIN), session(COPY, 3306, ROOT) as connection:
@@ -298,6 +299,7 @@ def test_unknown_descriptor_format_is_refused_and_the_donor_is_released(original
     assert donor_is_free(original) and not leftovers(bucket, "format")
 
 
+@pytest.mark.variation
 def test_backup_gives_way_if_another_server_needs_the_donor(original, bucket, monkeypatch, tmp_path):
     source = SimpleNamespace(host=SOURCE, port=3306, credentials=ROOT)
 
@@ -312,6 +314,7 @@ def test_backup_gives_way_if_another_server_needs_the_donor(original, bucket, mo
     assert raised.value.exit_code == 75 and not leftovers(bucket, "yields")
 
 
+@pytest.mark.variation
 def test_stalled_upload_releases_the_donor_before_the_upload_returns(original, bucket, monkeypatch):
     put, released = bucket.put, []
 

@@ -238,6 +238,7 @@ def test_items_without_a_namespace_are_removed_only_under_the_prefix(root, team,
     assert set(root.keys("")) == {f"backups/{name_of(2)}/@.json", f"verifications/{name_of(202)}/v.json"}
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "operations",
     [(), ("GetObject",), ("PutObject", "DeleteObject", "DeleteObjects"), ("DeleteObject", "DeleteObjects")],
@@ -301,6 +302,7 @@ def test_pruning_truncates_a_history_in_both_layers(root, team, continued):
     assert bool(root.keys(f"{PREFIX}binlogs/")) == continued
 
 
+@pytest.mark.variation
 def test_unprefixed_pieces_are_removed_once_that_is_allowed(root, team, denying, capsys):
     generated = switch(GeneratedArchive(root).add(3), team).add(3)
     generated.back_up(5)
@@ -313,6 +315,7 @@ def test_unprefixed_pieces_are_removed_once_that_is_allowed(root, team, denying,
     assert not root.keys(f"{generated.archive.prefix}pieces/")
 
 
+@pytest.mark.variation
 def test_ended_history_is_removed_from_both_layers(root, team, age):
     generated = switch(GeneratedArchive(root).add(2), team).add(2)
     age()

@@ -28,6 +28,8 @@ from tests.help.s3.shared_bucket import PREFIX, denial_warnings, prefixed, prune
 from tests.help.waiting import eventually
 from tiphys.clients.s3 import open_bucket
 
+pytestmark = pytest.mark.variation
+
 DOCS = PROJECT / "docs" / "shared-bucket.md"
 TABLE = "CREATE TABLE app.t (id INT PRIMARY KEY)"
 

@@ -84,6 +84,7 @@ def assert_intact_and_continue(generated):
     generated.add()
 
 
+@pytest.mark.variation
 def test_requests_pass_unchanged(pod):
     bucket, content = pod.bucket, os.urandom(9 * MIB)
     for key in ("a/b c+d%2F@@0.tsv", "a/é?&=#;:~*'(", "a/{x}%", "a/" + "x" * 240):
@@ -105,6 +106,7 @@ def test_requests_pass_unchanged(pod):
     assert bucket.keys("") == {"large": len(content)} and not any((pod.root / "journal").iterdir())
 
 
+@pytest.mark.variation
 def test_rejection_arrives_although_the_gateway_does_not_read_the_body(tmp_path):
     with GatewayPod(tmp_path) as pod:
         pod.bucket.put("a", b"kept")
@@ -113,6 +115,7 @@ def test_rejection_arrives_although_the_gateway_does_not_read_the_body(tmp_path)
                 pod.bucket.put_new("a", bytes(4 * MIB))
 
 
+@pytest.mark.variation
 def test_damage_to_any_unacknowledged_object_is_undone(pod, monkeypatch):
     journal, put = Journal(pod.root), pod.bucket.put_with
     for damage, position in itertools.product(DAMAGE.values(), range(6)):
@@ -141,6 +144,7 @@ def test_damage_to_any_unacknowledged_object_is_undone(pod, monkeypatch):
         assert_intact_and_continue(generated)
 
 
+@pytest.mark.variation
 def test_restart_ignores_a_damaged_journal_and_ends_open_uploads(tmp_path):
     with GatewayPod(tmp_path) as pod:
         pod.bucket.put("a", b"kept")

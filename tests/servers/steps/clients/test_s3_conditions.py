@@ -27,6 +27,7 @@ def creates(bucket, key, content, **options):
     return False
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("answer", ANSWERS)
 def test_one_of_several_concurrent_writers_wins(empty_bucket, answer, capsys):
     writers = [unconditional(empty_bucket, answer=ANSWERS[answer]) for _ in range(3)]
@@ -52,6 +53,7 @@ def test_server_with_conditions_is_tested_once_and_needs_no_claims(empty_bucket)
     assert list(empty_bucket.keys("")) == ["team/a"]
 
 
+@pytest.mark.quick_cases("True")
 @pytest.mark.parametrize("dies", [False, True])
 def test_writer_that_stalls_or_dies_at_any_request_neither_blocks_nor_overwrites(empty_bucket, dies):
     other, winners = unconditional(empty_bucket), set()

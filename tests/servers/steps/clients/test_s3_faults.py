@@ -119,6 +119,7 @@ FAULTS: dict[str, Fault] = {
 SENT = {"put", "put new", "part", "last part"}
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("fault", FAULTS)
 @pytest.mark.parametrize("operation", OPERATIONS)
 def test_transient_fault_is_retried_and_logged(
@@ -152,6 +153,7 @@ def test_transient_fault_is_retried_and_logged(
     assert not direct.client.list_multipart_uploads(Bucket=direct.name).get("Uploads")
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("operation", "fault"),
     [*product(["put", "part", "read"], ["503", "request truncated"]), ("read", "no response")],
@@ -251,6 +253,7 @@ WRONG: dict[str, tuple[dict[str, str], str]] = {
 }
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("wrong", [*WRONG, "rights"])
 @pytest.mark.parametrize("operation", ["put", "part", "read", "list", "delete"])
 def test_permanent_error_fails_without_retries(
@@ -350,6 +353,7 @@ def use_all_operations(bucket: Bucket) -> None:
     bucket.delete("x")
 
 
+@pytest.mark.variation
 def test_documented_policy_is_sufficient_and_minimal(
     faulty: tuple[Server, Proxy], direct: Bucket, proxy: Proxy, capsys: pytest.CaptureFixture[str]
 ) -> None:

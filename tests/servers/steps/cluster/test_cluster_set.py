@@ -82,6 +82,7 @@ def run(step, *arguments):
     return step.function(**options.params)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("role", "expected"),
     [

@@ -87,6 +87,7 @@ def secrets(kube):
     return kube
 
 
+@pytest.mark.quick_cases("True")
 @pytest.mark.parametrize("recorded", [True, False])
 def test_restore_and_replay_omit_only_the_operators_accounts_and_verify(shop, copy, monkeypatch, recorded):
     name = shop.back_up(operator_accounts=SOURCE) if recorded else back_up_as_earlier_release(shop, monkeypatch)
@@ -109,6 +110,7 @@ def test_restore_and_replay_omit_only_the_operators_accounts_and_verify(shop, co
     assert accepted(copy, *SOURCE, SHELL, "mysqlbackup", *SIMILAR, LOOKALIKE) == expected
 
 
+@pytest.mark.variation
 def test_new_backup_of_an_exposed_copy_does_not_pass_the_accounts_on(shop, copy):
     as_operator(shop.primary, ("mysqladmin-EarlierOne", "mysqlrouter-EarlierOne"))
     restore(shop, shop.back_up(operator_accounts=SOURCE), copy)
@@ -129,6 +131,7 @@ def test_check_reports_accounts_that_an_earlier_release_restored(shop, copy, sec
     assert not check_accounts(secrets, replace(topology, cluster="no-secrets"), ROOT, 30)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("earlier", [SOURCE, ("mysqladmin", "mysqlrouter")])
 def test_copy_of_data_files_rejects_the_earlier_passwords(source, secrets, earlier):
     server, generated = source.primary, [SHELL, "mysql_innodb_cluster_1001", "mysql_router1_a1b2c3d", "tiphys_binlogs"]

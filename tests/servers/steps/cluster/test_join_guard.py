@@ -94,6 +94,7 @@ def test_missing_cluster_is_only_logged(kube, capsys):
         eventually(lambda: "join-guard-interrupted" in capsys.readouterr().err)
 
 
+@pytest.mark.variation
 def test_changes_and_rollbacks_that_join_members_are_guarded(kube, group, monkeypatch):
     def join(*_):
         tag(group[0])

@@ -86,12 +86,14 @@ def incident(kube: Kube, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cal
     return run
 
 
+@pytest.mark.variation
 def test_incident_report_queries_a_verified_server(present: Present, incident: Callable[[], dict[str, Any]]) -> None:
     present(issued())
     report = incident()
     assert (report["primary"], report["online"]) == ("demo-0", 1) and SETTING not in json.dumps(report)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("spec", "advice"),
     [

@@ -48,6 +48,7 @@ def test_deployed_restored_and_scratch_clusters_get_limits(kube: Kube, monkeypat
     assert create_or_update(kube, "new", request) == "unchanged"
 
 
+@pytest.mark.variation
 def test_probe_pod_has_the_settings_of_the_steps() -> None:
     values = json.dumps({"nodeSelector": {"pool": "dba"}, "omitRunAsUser": True})
     image = check_step_image.of(pack.load(pack.InstallOptions(values=values), "tiphys").objects)

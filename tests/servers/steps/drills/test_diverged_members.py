@@ -109,6 +109,7 @@ def back_up(**options):
     return backup.function(namespace="tiphys", cluster="demo", **defaults | limits | options)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("verified", [True, False], ids=["after-the-report", "after-termination"])
 def test_differing_rows_survive_undo_reap_and_a_later_run(kube, group, verified):
     write_ledger(group, "run-1")
@@ -135,6 +136,7 @@ def test_differing_rows_survive_undo_reap_and_a_later_run(kube, group, verified)
     assert {item.severity for item in repaired} == {"ok"} and "you can drop" in repaired[-1].seen
 
 
+@pytest.mark.variation
 def test_member_that_lacks_rows_and_misses_the_cleanups_rejoins(kube, group):
     for run in ("kept", "run-1", "run-2"):
         write_ledger(group, run)
@@ -232,6 +234,7 @@ def test_unusual_transactions_and_a_switchover_are_not_divergence(kube, group):
     assert_agree(kube, group, 12)
 
 
+@pytest.mark.variation
 def test_empty_transactions_with_different_times_are_not_divergence(kube, group):
     with stopped(group, 2):
         empty = ("SET binlog_transaction_compression = ON", *commit_empty(next_gtid(group[0])))

@@ -188,6 +188,7 @@ def assert_aborted(found: Measurement, primary: Server, reason: str) -> None:
     assert any(reason in text for text in verdict.reasons) and any("has ended" in text for text in verdict.reasons)
 
 
+@pytest.mark.variation
 def test_drill_is_refused_if_the_primary_changes_before_injection(fake_kube: FakeKube) -> None:
     """The group switches its primary after the safety checks have passed and the target has been chosen."""
     topology = fake_kube.topology()
@@ -210,14 +211,17 @@ def test_drill_is_refused_if_the_primary_changes_before_injection(fake_kube: Fak
     assert all(state(server) != "T" for server in fake_kube.servers_)
 
 
+@pytest.mark.variation
 def test_write_downtime_limit_aborts_the_drill(fake_kube: FakeKube) -> None:
     assert_aborted(*drill(fake_kube, abort_write_downtime_seconds=2.0), "no write was acknowledged for")
 
 
+@pytest.mark.variation
 def test_no_primary_limit_aborts_the_drill(fake_kube: FakeKube) -> None:
     assert_aborted(*drill(fake_kube, abort_no_primary_seconds=1.0), "the group had no primary for")
 
 
+@pytest.mark.variation
 def test_kill_switch_aborts_the_drill(fake_kube: FakeKube) -> None:
     settings = fake_kube.objects["configmaps", SETTINGS]["data"]
     assert_aborted(
@@ -225,6 +229,7 @@ def test_kill_switch_aborts_the_drill(fake_kube: FakeKube) -> None:
     )
 
 
+@pytest.mark.variation
 def test_sigterm_aborts_the_drill_and_stops_the_fault(fake_kube: FakeKube) -> None:
     before = signal.getsignal(signal.SIGTERM)
     try:
@@ -258,6 +263,7 @@ def test_fault_that_cannot_be_stopped_makes_the_drill_invalid(fake_kube: FakeKub
     assert state(primary) != "T"
 
 
+@pytest.mark.variation
 def test_no_quorum_limit_aborts_the_drill(fake_kube: FakeKube) -> None:
     """This test must run last, because the group does not recover from the loss of quorum."""
     another = next(server for server in fake_kube.servers_ if server is not fake_kube.primary())

@@ -36,7 +36,7 @@ from tests.help.drills.journal import make_book
 from tests.help.drills.story import measurement
 from tests.help.killing import Killed
 from tests.help.local.apiserver import object_of
-from tests.help.soak import soak_but
+from tests.help.suite.selection import soak_but
 from tests.help.waiting import eventually
 
 OPTIONS = DrainOptions("run-1")
@@ -365,6 +365,7 @@ entry is removed last.
 """
 
 
+@pytest.mark.quick_cases("3-after")
 @pytest.mark.parametrize("when", ["before", "after"])
 @pytest.mark.parametrize("write", soak_but([3], range(1, WRITES + 1)))
 def test_reap_cleans_up_after_a_kill_at_any_write(kube: Kube, write: int, when: str) -> None:

@@ -26,6 +26,7 @@ def put_measurement(bucket: Bucket, folder: Path) -> None:
     bucket.put(f"{FOLDER}/measurement.json.gz", (folder / "m").read_bytes())
 
 
+@pytest.mark.variation
 def test_aborted_drill_uploads_its_own_measurement(
     own_moto_bucket: Bucket, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:

@@ -57,6 +57,7 @@ def test_drill_is_undone_without_the_cluster_secret(kube: Kube) -> None:
     ) == []
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "corrupt", ['{"workflow": ["x"]}', '{"workflow": "x", "fault": []}', '["x"]', "7", '"workflow"']
 )

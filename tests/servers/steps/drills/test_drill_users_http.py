@@ -103,6 +103,7 @@ def send_requests(url: str, number: int = 3, answer_seconds: float = 30, **optio
     return completed
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("answer", "good", "kind"),
     [

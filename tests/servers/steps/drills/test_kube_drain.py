@@ -89,6 +89,7 @@ def ready(kube: Kube, name: str, replicas: int) -> list[dict[str, Any]]:
     return list(eventually(lambda: len(running(kube, name)) == replicas and running(kube, name)))
 
 
+@pytest.mark.variation
 def test_paged_listing_returns_all_pods_of_the_node(kube: Kube) -> None:
     kube.create("statefulsets", stateful("many", 5, "node-1"))
     ready(kube, "many", 5)
@@ -168,6 +169,7 @@ def drain_until(kube: Kube, evicted: dict[str, Any], reason: str) -> list[Evicti
     return evictions
 
 
+@pytest.mark.variation
 def test_pods_of_one_budget_take_turns_and_do_not_delay_other_pods(kube: Kube) -> None:
     kube.create("statefulsets", stateful("held", 4, "node-1"))
     kube.create("statefulsets", stateful("loose", 2, "node-1"))

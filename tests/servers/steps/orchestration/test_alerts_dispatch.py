@@ -217,6 +217,7 @@ def test_lock_hides_a_failure_only_if_a_live_run_took_it_earlier(kube, runbook, 
     assert bool(fail().run) is is_reported
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("step", "finished", "arguments", "change", "is_reported"),
     [

@@ -453,6 +453,7 @@ def test_healthy_cluster_has_no_findings(world: World) -> None:
     assert unknown == {"disk"}, "only disk usage is unknown, because the pods have no container to run df in"
 
 
+@pytest.mark.quick_cases("errant-transaction", "stale-lock", "no-Router")
 @pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.name.replace(" ", "-"))
 def test_injected_fault_is_found_by_its_own_check(world: World, fault: Fault, monkeypatch: pytest.MonkeyPatch) -> None:
     with fault.make(world):
@@ -469,6 +470,7 @@ def test_injected_fault_is_found_by_its_own_check(world: World, fault: Fault, mo
     assert fault.check not in problems(inspection), "the fault must be missed without its check"
 
 
+@pytest.mark.variation
 def test_multi_primary_mode_is_the_only_finding_while_it_is_on(world: World) -> None:
     mode = multi_primary.MultiPrimaryMode("set-topology-1", cluster_lock.now(), "demo-0", multi_primary.SETTLED)
     annotations = {multi_primary.ANNOTATION: json.dumps(asdict(mode))}
@@ -482,6 +484,7 @@ def test_multi_primary_mode_is_the_only_finding_while_it_is_on(world: World) -> 
         world.kube.annotate("innodbclusters", "demo", dict.fromkeys(annotations))
 
 
+@pytest.mark.variation
 def test_cluster_is_healthy_after_all_faults_are_undone(world: World) -> None:
     assert len(FAULTS) >= 12
     assert problems(world.inspect()) == {}

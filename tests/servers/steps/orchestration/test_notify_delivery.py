@@ -49,6 +49,7 @@ def test_without_the_secret_nothing_is_logged_or_stored(kube, capsys):
     assert "notif" not in capsys.readouterr().err and stored(kube) == state.State()
 
 
+@pytest.mark.variation
 def test_destination_that_was_down_gets_its_messages_in_order_after_the_runs_are_gone(kube, receiver, capsys):
     kube.create("secrets", secret(f"{receiver.url('/up')}\nnope://s3cr3t\n{receiver.url('/s3cr3t')}"))
     receiver.down = {"/s3cr3t"}

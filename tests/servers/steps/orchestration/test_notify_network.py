@@ -72,6 +72,7 @@ def serving_tls(handler, certificate):
             server.shutdown()
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("handler", "url"),
     [

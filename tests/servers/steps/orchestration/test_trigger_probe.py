@@ -1,5 +1,7 @@
 """Tests of the hourly check's test event, through the local gateway."""
 
+import pytest
+
 from eventsources import watch
 from eventsources.runbooks import event_source
 from sensors import alerts, calendar, runbooks
@@ -8,6 +10,8 @@ from steps.orchestration.inspection.outputs import cluster_metrics
 from tests.help.local.apiserver import pod
 from tests.help.local.gateway import DRILL, create, running_gateway, secret, with_webhook_port
 from tests.help.waiting import eventually
+
+pytestmark = pytest.mark.variation
 
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": triggers.CONFIG_MAP}}
 

@@ -68,6 +68,7 @@ def differences(compared):
     return raised.value.outputs.differences.splitlines()
 
 
+@pytest.mark.variation
 def test_replace_of_a_parent_row_leaves_the_primary_in_the_minority(group, compared):
     commit(
         group,
@@ -113,6 +114,7 @@ def test_rows_tables_and_definitions_are_named_without_values(group, compared, c
     assert "confidential" not in capsys.readouterr().err
 
 
+@pytest.mark.quick_cases("0-UPDATE c.t SET id = 0 WHERE id = 5-runbooks2")
 @pytest.mark.parametrize(
     ("server", "change", "runbooks"),
     [
@@ -134,6 +136,7 @@ def test_rebuild_is_advised_unless_the_majority_would_lose_rows(group, compared,
     assert step.ANNOTATION not in kube.cluster("demo").annotations
 
 
+@pytest.mark.variation
 def test_selection_and_dry_run(group, compared):
     commit(group, "CREATE TABLE c.other (id INT PRIMARY KEY)")
     only_on(group[1], "DELETE FROM c.t")
@@ -155,6 +158,7 @@ def test_absent_member_is_not_counted_as_equal(compared, kube):
     assert raised.value.outputs.verdict == "incomplete"
 
 
+@pytest.mark.variation
 def test_retry_continues_after_the_last_batch(group, compared, kube, monkeypatch, capsys):
     only_on(group[1], "DELETE FROM c.t WHERE id IN (3, 800)")
     batches = iter(range(3))
@@ -192,6 +196,7 @@ def sums_in_new_views(kube):
     return eventually(attempt)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("is_exact", [True, False])
 def test_views_are_equal_under_load(group, compared, kube, monkeypatch, is_exact):
     monkeypatch.setattr(views, "has_exact_log_status", lambda version: is_exact)

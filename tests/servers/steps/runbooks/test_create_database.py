@@ -123,6 +123,7 @@ def test_dry_run_changes_nothing(kube):
     assert real.risk is advice.Risk.NONE and works(login(kube))
 
 
+@pytest.mark.quick_cases("a%s`'\"@:/#_-OFF")
 @pytest.mark.parametrize("partial_revokes", ["OFF", "ON"])
 @pytest.mark.parametrize("name", ["my_app", "Bü-价_x", "a%s`'\"@:/#_", "a\\b_", "x" * 62 + "_"])
 def test_owner_has_only_its_schema_and_a_repetition_changes_nothing(kube, name, partial_revokes):
@@ -146,6 +147,7 @@ def test_repetition_follows_partial_revokes(kube):
     sql("USE my_app", login=login(kube))
 
 
+@pytest.mark.variation
 def test_owner_can_create_every_kind_of_object(kube):
     create()
     owner = login(kube)
@@ -161,6 +163,7 @@ def test_owner_can_create_every_kind_of_object(kube):
     assert sql("USE my_app", "CALL p()", "INSERT INTO t VALUES (f())", "TABLE v", login=owner) == [(7,)]
 
 
+@pytest.mark.variation
 def test_accounts_for_an_existing_schema_have_only_their_access(kube):
     sql("CREATE DATABASE my_app", "CREATE TABLE my_app.t (id INT PRIMARY KEY)", "INSERT INTO my_app.t VALUES (1)")
     reader, writer = (login(kube, create(access=access).secret) for access in ("read", "write"))
@@ -173,6 +176,7 @@ def test_accounts_for_an_existing_schema_have_only_their_access(kube):
     sql("DELETE FROM my_app.t", login=reader)
 
 
+@pytest.mark.variation
 def test_refusals_change_nothing(kube):
     create()
     for name in ("MySQL", "`sys`", "tiphys", "mysql_innodb_cluster_metadata"):
@@ -196,6 +200,7 @@ def test_refusals_change_nothing(kube):
     refused(kube, "my_app@10.0.0.1", rotate)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "point",
     [(Kube, "create", "secrets"), (step, "query", " USER "), (Kube, "annotate", "secrets")],
@@ -216,6 +221,7 @@ def test_interrupted_creation_and_replacement_of_a_secret_resume(kube, monkeypat
     assert works(login(kube)) and not any(map(works, logins))
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("way", [0, 1])
 def test_replaced_password_is_restored_only_on_request(kube, way):
     create()
@@ -236,6 +242,7 @@ def test_dropped_account_does_not_get_its_password_back(kube):
     assert not works(leaked)
 
 
+@pytest.mark.variation
 def test_locked_account_fails_the_proof():
     create()
     sql("ALTER USER my_app ACCOUNT LOCK")
@@ -243,6 +250,7 @@ def test_locked_account_fails_the_proof():
         create()
 
 
+@pytest.mark.variation
 def test_rotation_keeps_the_application_logged_in_and_hides_passwords(kube, capfd):
     sql("SET GLOBAL log_output = 'TABLE', GLOBAL log_raw = ON, GLOBAL general_log = ON")
     sql(f"CREATE USER {ARCHIVER} IDENTIFIED BY 'kept'")
@@ -262,6 +270,7 @@ def test_rotation_keeps_the_application_logged_in_and_hides_passwords(kube, capf
     assert "RETAIN" in text and old.password not in text and login(kube).password not in text
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("point", [(rotation, "store_pending"), (servers, "_alter"), (rotation, "publish")])
 def test_interrupted_rotation_resumes(kube, monkeypatch, point):
     create()

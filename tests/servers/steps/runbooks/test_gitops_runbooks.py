@@ -78,6 +78,7 @@ def test_reverted_scaling_fails_with_the_cause(servers: int | None, routers: int
         scale(servers, routers, dry_run=False)
 
 
+@pytest.mark.variation
 def test_set_config_prints_the_mycnf_that_it_stores(kube: Kube) -> None:
     def run(settings: str, dry_run: bool = False) -> str:
         return str(set_config.function("tiphys", "demo", "config-1", settings, 0, dry_run).git_change)
@@ -93,6 +94,7 @@ def test_set_config_prints_the_mycnf_that_it_stores(kube: Kube) -> None:
         kube.patch("innodbclusters", "demo", {"spec": SPEC})
 
 
+@pytest.mark.variation
 def test_upgrade_is_refused_until_the_sync_is_declared_paused(kube: Kube) -> None:
     def check(**options: Any) -> Any:
         return check_upgrade.function("tiphys", "demo", "upgrade-1", make_backup=False, **UPGRADE, **options)

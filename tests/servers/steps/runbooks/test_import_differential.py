@@ -42,6 +42,7 @@ SCRIPTS = {
 EXTERNAL = sorted(Path(folder).glob("*.sql")) if (folder := os.environ.get("TIPHYS_IMPORT_INPUTS")) else []
 
 
+@pytest.mark.quick_cases("expressions", "definers and calls")
 @pytest.mark.both_versions
 @pytest.mark.parametrize("name", [*PLAIN, *SCRIPTS])
 def test_input_gives_the_result_of_mysql(compare, name):
@@ -49,10 +50,12 @@ def test_input_gives_the_result_of_mysql(compare, name):
     assert (bool(result.found.script), result.notes) == (name in SCRIPTS, [])
 
 
+@pytest.mark.variation
 def test_script_with_every_type_and_kind_of_object(compare):
     assert compare(SHOP, schema="").found.script
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("first", ["", "DO 1;"], ids=["plain", "script"])
 def test_settings_of_the_cluster_apply(compare, first):
     text = "CREATE TABLE t (n TINYINT KEY, at TIMESTAMP); INSERT INTO t VALUES (999, '2020-01-01');"
@@ -60,16 +63,19 @@ def test_settings_of_the_cluster_apply(compare, first):
     assert "values may have been changed" in result.notes[0]
 
 
+@pytest.mark.variation
 def test_uncommitted_rows_are_rolled_back_with_a_note(compare):
     assert "rolled back" in compare(f"{ITEM} SET autocommit = 0; INSERT INTO item VALUES (1, 'a');").notes[0]
 
 
+@pytest.mark.variation
 def test_source_reads_a_subfolder(compare, tmp_path):
     (tmp_path / "parts").mkdir()
     (tmp_path / "parts/item.sql").write_text(ITEM.rstrip(";\n"))
     compare("source parts/item.sql\nINSERT INTO item VALUES (1, 'a');")
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("text", "message"),
     [
@@ -116,6 +122,7 @@ def random_statements(generator, tables, count):
         )
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(2, 100))])
 def test_random_script_gives_the_result_of_mysql(compare, seed):
     generator, tables = random.Random(seed), ["t0", "t1", "t2", "t3"]

@@ -67,6 +67,7 @@ def test_later_key_does_not_discard_duplicates(server, load, verb):
     assert not sql(server, "SHOW DATABASES LIKE 'shop'")
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "text",
     [
@@ -99,6 +100,7 @@ def test_foreign_key_that_the_engine_ignores_is_not_created(compare, server, tex
     assert len(sql(server, "TABLE shop.t")) == 2
 
 
+@pytest.mark.variation
 def test_foreign_key_of_a_table_that_became_innodb_is_kept(compare, server):
     text = f"{PARENT} {CHILD} ENGINE = MyISAM; ALTER TABLE t ENGINE = InnoDB; ALTER TABLE t ADD {FOREIGN};"
     compare(f"{text} INSERT INTO t VALUES (1, 1);", afterwards="DELETE FROM p;")
@@ -110,6 +112,7 @@ ALTERED = f"{NOT_UNIQUE} ALTER TABLE t ADD m INT; REPLACE INTO t VALUES (1, 1, 1
 LATE_FOREIGN = f"{PARENT} {CHILD} ENGINE = MyISAM; ALTER TABLE t ADD {FOREIGN};"
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("text", [LATE_COUNTER, ALTERED, LATE_FOREIGN])
 def test_adaptation_does_not_change_the_meaning(compare, text):
     compare(text, invisible_key=True)
@@ -135,6 +138,7 @@ def test_schema_option_refuses_a_file_that_changes_another_schema(server, bucket
     assert sql(server, "SELECT @@gtid_executed") == before
 
 
+@pytest.mark.variation
 def test_advice_for_a_file_that_names_another_schema_works(compare, server, bucket):
     names = "CREATE DATABASE live; USE live;"
     with pytest.raises(Refused, match=r"remove the file's .*USE.* omit schema"):
@@ -160,6 +164,7 @@ def soak(*values):
     return [pytest.param(value, marks=pytest.mark.soak) for value in values]
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "text",
     [
@@ -196,6 +201,7 @@ def test_existing_rows_and_objects_change_only_with_replace(compare, load, serve
     compare(text, existing, replace=True)
 
 
+@pytest.mark.quick_cases("ScriptSession-run-p")
 @pytest.mark.parametrize(("owner", "function", "table"), [(swap, "_stage", "t"), (ScriptSession, "run", "p")])
 def test_write_during_the_import_refuses_the_swap(load, server, monkeypatch, owner, function, table):
     load(f"{PARENT} {CHILD};")
@@ -236,6 +242,7 @@ def test_schema_option_refuses_a_script_that_writes_to_another_schema(load, serv
     assert sql(server, "TABLE live.p") == [(1,)]
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "text",
     [
@@ -253,6 +260,7 @@ def test_script_has_no_rights_on_the_server(load, server, text):
     assert not describe(server)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("first", ["", KEEP_ZERO], ids=["script", "plain"])
 def test_error_of_the_engine_change_names_that_change(load, first):
     columns, values = "".join(f", c{n} CHAR(250)" for n in range(50)), ", 'x'" * 50
@@ -260,6 +268,7 @@ def test_error_of_the_engine_change_names_that_change(load, first):
         load(f"{first} CREATE TABLE w (id INT KEY{columns}) CHARSET latin1 ENGINE MyISAM; INSERT w VALUES (1{values});")
 
 
+@pytest.mark.variation
 def test_export_of_mariadb_with_late_keys_can_be_imported_and_replaced(load, server):
     text = """SET sql_mode = 'NO_AUTO_CREATE_USER,NO_ENGINE_SUBSTITUTION', sql_log_bin = 0; SET storage_engine = Aria;
         SET GLOBAL max_connections = 9; CREATE DEFINER = gone@localhost PROCEDURE p() TABLE t; GRANT ALL ON t TO gone;
@@ -271,6 +280,7 @@ def test_export_of_mariadb_with_late_keys_can_be_imported_and_replaced(load, ser
     assert {"system schemas", "binary logging", "accounts and privileges"} <= result.found.skipped.keys()
 
 
+@pytest.mark.variation
 def test_data_of_mariadb_may_have_values_for_generated_columns(load, server):
     load("CREATE TABLE t (id INT PRIMARY KEY, h INT INVISIBLE, twice INT AS (id * 2), n INT DEFAULT (1 + 1));")
     result = load("INSERT INTO `t` VALUES (1,2,7),(2,4,8); INSERT INTO t (`Twice`, id) VALUES (6, 3);")

@@ -79,6 +79,7 @@ def test_mysqldump_output_reaches_all_members_and_replaces_on_request(group, buc
     assert sql(f"SELECT DISTINCT note FROM {result.aside[0]}.audit") == [("newer",)]
 
 
+@pytest.mark.variation
 def test_other_objects_of_an_existing_schema_are_kept(group, bucket, sql):
     run_client("mysql", group[0].address, input=SHOP.encode())
     before = contents(group[0].address, "shop")
@@ -109,6 +110,7 @@ def test_statement_that_misses_the_staging_schema_cannot_change_live_rows(group,
     assert not sql("SELECT * FROM shop.t")
 
 
+@pytest.mark.variation
 def test_statement_hidden_after_a_procedure_is_not_run(group, bucket, sql, monkeypatch):
     import_text(bucket, group[:1], TABLE, schema="shop")
     monkeypatch.setattr(programs, "has_second_statement", lambda _words: False)
@@ -231,6 +233,7 @@ def test_import_is_repeated_on_the_new_primary_after_a_failover(bucket, tmp_path
             assert not ask(server, "SELECT 1 FROM mysql.user WHERE user LIKE 'tiphys%import'")
 
 
+@pytest.mark.variation
 def test_transaction_is_repeated_after_a_deadlock(group, bucket, sql, monkeypatch):
     redirected, deadlocks = statements.redirected, [mysql.connector.Error(errno=rows.DEADLOCK)]
 
@@ -244,6 +247,7 @@ def test_transaction_is_repeated_after_a_deadlock(group, bucket, sql, monkeypatc
     assert sql("SELECT * FROM shop.t") == [(1, 2)] and not deadlocks
 
 
+@pytest.mark.variation
 def test_binary_data_without_an_introducer_is_not_reported_as_changed(group, bucket, sql):
     text = b"""SET sql_mode = ''; CREATE TABLE t (id TINYINT PRIMARY KEY, b BLOB); INSERT INTO t VALUES (1, '\xff');
         CREATE TABLE u (id TINYINT PRIMARY KEY, b BLOB); INSERT INTO u VALUES (999, '\xff'), (1, '\xfe');"""
@@ -251,6 +255,7 @@ def test_binary_data_without_an_introducer_is_not_reported_as_changed(group, buc
     assert sql("SELECT HEX(b) FROM shop.t") == [("FF",)] and ["shop.u" in note for note in notes] == [True]
 
 
+@pytest.mark.variation
 def test_routine_keeps_the_collation_that_its_schema_had(group, bucket, sql):
     text = """CREATE DATABASE shop COLLATE utf8mb4_bin; ALTER DATABASE shop COLLATE latin1_bin;
         CREATE PROCEDURE shop.p(a TEXT) DO a; ALTER DATABASE shop COLLATE utf8mb4_bin;"""
@@ -283,6 +288,7 @@ INDEXED = {
 ROWS = {"item": "INSERT INTO item VALUES (1,7,NULL,3);\n", "kind": "INSERT INTO kind VALUES (1,7,'tool');\n"}
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "parts",
     [
@@ -305,6 +311,7 @@ def test_deferred_indexes_and_foreign_keys_are_added_as_defined(group, bucket, s
     assert [contents(server.address, "shop") for server in group] == [source] * 3
 
 
+@pytest.mark.variation
 def test_indexes_of_a_table_that_could_fill_tmpdir_are_not_deferred(group, bucket, sql, monkeypatch):
     monkeypatch.setattr(indexes, "MIN_BYTES", 1)
     monkeypatch.setattr(indexes, "MAX_BYTES", 9)

@@ -68,6 +68,7 @@ def test_import_is_refused_if_the_file_has_changed(db, bucket, import_file, appr
         import_file("own.sql")
 
 
+@pytest.mark.variation
 def test_import_replaces_a_table_that_has_grown(db, import_file, approve):
     run(db, OLD_TABLE)
     approve(lambda: import_file(replace=True))
@@ -76,6 +77,7 @@ def test_import_replaces_a_table_that_has_grown(db, import_file, approve):
     assert outputs.verdict == "complete" and query(db, f"TABLE {outputs.aside}.a") == [(7,)]
 
 
+@pytest.mark.variation
 def test_approved_import_is_finished_by_a_retry_after_its_swap(db, import_file, approve, monkeypatch):
     approve(import_file)
     with monkeypatch.context() as patch, pytest.raises(Killed):

@@ -133,6 +133,7 @@ def errant(group, gtid):
         sql(group[0], *commit_empty(gtid))
 
 
+@pytest.mark.variation
 def test_dry_run_shows_the_plan_and_only_a_real_run_in_production_needs_approval(kube):
     assert not preflight().needs_approval
     kube.create(
@@ -166,6 +167,7 @@ def test_only_the_members_claim_and_pod_are_deleted_within_the_role(kube, monkey
     assert deleted(kube) == [CLAIM, POD] and not is_locked(kube)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("resource", [pytest.param(CLAIMS, marks=pytest.mark.soak), "pods"])
 def test_step_that_was_killed_before_a_deletion_resumes(kube, monkeypatch, resource):
     plan = preflight()
@@ -176,6 +178,7 @@ def test_step_that_was_killed_before_a_deletion_resumes(kube, monkeypatch, resou
     assert deleted(kube) == [CLAIM, POD]
 
 
+@pytest.mark.variation
 def test_retry_after_the_lock_was_released_verifies_and_keeps_the_new_volume(kube, group):
     plan = preflight()
     replace_volume(kube)
@@ -192,6 +195,7 @@ def test_retry_after_the_lock_was_released_verifies_and_keeps_the_new_volume(kub
     assert deleted(kube) == [] and not is_locked(kube)
 
 
+@pytest.mark.variation
 def test_pod_that_the_operator_left_offline_is_deleted_only_after_a_clone(kube, group, monkeypatch):
     """Operator 9.3 logged `JOINED shop-2: ('', '', 'OFFLINE', ...)` after a clone of one second, and did no more."""
     plan = preflight()
@@ -215,6 +219,7 @@ def test_new_claim_with_the_old_data_fails(kube, monkeypatch):
         rebuild(plan, seconds=120)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("cleanup", ["drill-undo", pytest.param("reap", marks=pytest.mark.soak)])
 def test_cleanup_between_the_deletions_keeps_the_pod_and_a_new_run_finishes(kube, monkeypatch, capsys, cleanup):
     monkeypatch.setenv("TIPHYS_WORKFLOW", "rebuild-1")
@@ -229,6 +234,7 @@ def test_cleanup_between_the_deletions_keeps_the_pod_and_a_new_run_finishes(kube
     assert deleted(kube) == [CLAIM, POD]
 
 
+@pytest.mark.variation
 def test_member_that_becomes_the_primary_during_the_checks_is_kept(kube, group, monkeypatch):
     plan, real = preflight(), survey.with_comparisons
     promote = "SELECT group_replication_set_as_primary(@@server_uuid)"
@@ -260,6 +266,7 @@ def test_errant_transactions_are_discarded_only_as_far_as_the_plan_named_them(ku
         assert deleted(kube) == [CLAIM, POD]
 
 
+@pytest.mark.variation
 def test_extra_gtid_on_an_online_member_is_found_in_a_donor_and_in_the_result(kube, monkeypatch):
     # An ONLINE member would replicate a real transaction to the group, so inject the extra GTID into the query result.
     real, extra = held_gtids.query, [(f"{SOURCE}:9",)]
@@ -293,6 +300,7 @@ def test_divergence_under_equal_gtid_sets_is_found_in_the_member_a_donor_and_the
         rebuild(plan, seconds=120)
 
 
+@pytest.mark.variation
 def test_member_that_stops_responding_after_the_plan_is_refused(kube):
     plan = preflight()
     set_address(kube, POD, None)
@@ -311,6 +319,7 @@ def test_accepted_loss_that_the_approved_plan_did_not_show_is_refused(kube, grou
     assert deleted(kube) == [] and not is_locked(kube)
 
 
+@pytest.mark.variation
 def test_approval_still_holds_after_more_transactions(kube, group, monkeypatch, tmp_path):
     kube.label("innodbclusters", "demo", {"tiphys.dev/environment": "production"})
     plan = approve(monkeypatch, tmp_path, preflight)
@@ -321,6 +330,7 @@ def test_approval_still_holds_after_more_transactions(kube, group, monkeypatch, 
     assert deleted(kube) == [CLAIM, POD]
 
 
+@pytest.mark.variation
 def test_stop_signal_ends_the_step_before_the_deletion(monkeypatch):
     before = signal.getsignal(signal.SIGTERM)
 
@@ -342,6 +352,7 @@ def test_claim_that_another_pod_uses_is_refused(kube):
         kube.delete("pods", "debug", grace_seconds=0)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("fault", ["does not list demo-2", "still lists the old server"])
 def test_ready_pod_and_online_member_are_not_enough_without_correct_metadata(kube, group, fast_clock, fault):
     plan = preflight()
@@ -372,6 +383,7 @@ def test_rollback_that_waits_for_another_member_blocks_the_rebuild(kube):
         preflight()
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("ending", ["failure", "kill"])
 def test_unfinished_rebuild_gives_the_lock_back_to_the_rollback(kube, monkeypatch, ending):
     lock = lock_for_rollback(kube, [POD], True)
@@ -385,6 +397,7 @@ def test_unfinished_rebuild_gives_the_lock_back_to_the_rollback(kube, monkeypatc
     assert cluster_lock.read(kube.cluster("demo")) == lock
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("pods", "others_done", "left"), [([POD], True, None), ([POD], False, []), (["demo-1", POD], True, ["demo-1"])]
 )
@@ -416,6 +429,7 @@ def removal_record(kube):
     return (kube.cluster("demo")["metadata"].get("annotations") or {}).get("tiphys.dev/removed-2")
 
 
+@pytest.mark.variation
 def test_scaling_down_waits_for_a_member_that_is_behind(kube, group, applied):
     with group[1].connect() as blocker:
         query(blocker, "FLUSH TABLES WITH READ LOCK")
@@ -429,6 +443,7 @@ def test_scaling_down_waits_for_a_member_that_is_behind(kube, group, applied):
     assert removal_record(kube) == volume.find_claim(kube, POD)["metadata"]["uid"]
 
 
+@pytest.mark.variation
 def test_unreachable_server_is_removed_only_if_its_claim_is_kept(kube, group, applied):
     kube.annotate("innodbclusters", "demo", {"tiphys.dev/removed-2": "from-an-earlier-removal"})
     with stopped(group, 2):

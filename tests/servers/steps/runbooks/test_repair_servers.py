@@ -87,6 +87,7 @@ def test_member_that_the_metadata_lacks_is_registered(kube, running, monkeypatch
     assert sql(primary, f"{entry} WHERE mysql_server_uuid = '{uuid}'") == [(f"{primary.address}:3306", "repl")]
 
 
+@pytest.mark.variation
 def test_active_run_keeps_its_lock_while_the_group_runs_and_a_stale_lock_is_restored(kube, running):
     lock = ClusterLock("restart-1", "rolling-restart", cluster_lock.now())
     acquire_lock(kube, "demo", lock)
@@ -103,6 +104,7 @@ def test_active_run_keeps_its_lock_while_the_group_runs_and_a_stale_lock_is_rest
     assert cluster_lock.read(kube.cluster("demo")) == lock
 
 
+@pytest.mark.variation
 def test_multi_primary_annotation_does_not_become_a_lock(kube, running):
     multi_primary.write(kube, "demo", multi_primary.MultiPrimaryMode("topology-1", cluster_lock.now(), "demo-0"))
     repair()
@@ -125,6 +127,7 @@ def test_bad_decision_is_rejected(kube, decision):
         preflight(**decision)
 
 
+@pytest.mark.variation
 def test_archived_transactions_are_read(group, own_moto_bucket, monkeypatch):
     source = Archived(group, own_moto_bucket)
     with source.archiving():
@@ -162,6 +165,7 @@ def test_relay_log_is_applied_and_a_leftover_mode_is_corrected(kube, tmp_path):
         eventually(lambda: sql(other, "SELECT COUNT(*) FROM shop.t") == [(20,)])
 
 
+@pytest.mark.variation
 def test_approval_for_a_running_group_does_not_cover_its_restart(kube, tmp_path, monkeypatch):
     monkeypatch.setattr(plan, "OPERATOR_SECONDS", 0)
 

@@ -149,6 +149,7 @@ def test_resize_changes_only_the_sizes_and_needs_only_its_role(kube, monkeypatch
     assert servers.stateful_set()["metadata"]["uid"] == new["metadata"]["uid"]
 
 
+@pytest.mark.variation
 def test_approval_covers_a_grown_claim_but_not_another_claim(kube, monkeypatch):
     servers = Servers(kube)
     planned = ask_and_approve(kube, servers.name, monkeypatch, servers.resize)
@@ -205,6 +206,7 @@ def test_rejected_dry_run_stops_only_what_it_must(kube, monkeypatch, resource, s
     assert servers.sizes() == ("5Gi", "5Gi") and servers.capacities() == [size] * 3
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("recovery", ["retry", "reap"])
 def test_kill_before_any_write_is_recovered(kube, monkeypatch, recovery):
     servers, was_missing = Servers(kube), False
@@ -266,6 +268,7 @@ def test_restart_never_applies_a_paused_update(kube):
     assert servers.pods() == pods and servers.stateful_set()["spec"]["updateStrategy"] == {"type": "OnDelete"}
 
 
+@pytest.mark.variation
 def test_only_the_crashed_member_is_restarted_at_once(kube):
     servers = Servers(kube, "offline")
     for ordinal, container in enumerate((RUNNING, RUNNING, CRASHED)):
@@ -327,6 +330,7 @@ async def test_local_operator_ignores_edits_and_creates_no_missing_stateful_set(
     assert servers.capacities() == ["20Gi"] * 3
 
 
+@pytest.mark.variation
 def test_cure_suspends_a_rollback_but_not_an_active_run(kube):
     servers = Servers(kube)
     active = cluster_lock.ClusterLock("other", "set-config", cluster_lock.now(), expires=cluster_lock.now(3600))
@@ -372,6 +376,7 @@ def test_cure_or_rollback_releases_only_deleted_and_stopped_pods(kube):
     assert [len(pod["metadata"]["finalizers"]) for pod in kube.servers(servers.name)] == [1, 3, 3]
 
 
+@pytest.mark.variation
 def test_automatic_resize_keeps_its_limit_and_restarts_no_running_server(kube):
     servers = Servers(kube, "offline")
     mark_automatic(kube, servers.name, "resize-storage", servers.name)

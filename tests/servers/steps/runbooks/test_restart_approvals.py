@@ -20,7 +20,7 @@ from tests.help.mysql.releases import INSTALLED, PREVIOUS
 from tests.help.runbooks.restarting import RESOURCES, UPGRADE, run_step
 from tests.help.runbooks.restarting import operator_objects as operator_objects  # Imported as a pytest fixture.
 
-pytestmark = [pytest.mark.timeout(900), pytest.mark.usefixtures("operator_objects")]
+pytestmark = [pytest.mark.variation, pytest.mark.timeout(900), pytest.mark.usefixtures("operator_objects")]
 
 
 @pytest.fixture

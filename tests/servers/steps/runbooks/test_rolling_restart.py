@@ -57,7 +57,6 @@ def run(kubelet: Kubelet, options: RestartOptions, **more: Any) -> list[RestartE
     return events
 
 
-@pytest.mark.soak  # A soak test, because tests/scenarios/changes/test_rolling_restart.py covers the same case.
 def test_each_server_restarts_once_and_the_primary_last(kubelet: Kubelet) -> None:
     before, old = started(kubelet), primary(kubelet.kube)
     done = rolling_restart.function(
@@ -83,6 +82,7 @@ def test_each_server_restarts_once_and_the_primary_last(kubelet: Kubelet) -> Non
     assert cluster_lock.read(kubelet.kube.cluster("demo")) is None
 
 
+@pytest.mark.variation
 def test_method_server_skips_servers_that_were_already_restarted(kubelet: Kubelet) -> None:
     before, old = started(kubelet), primary(kubelet.kube)
     spared, chosen = sorted(set(before) - {old})
@@ -98,6 +98,7 @@ def test_method_server_skips_servers_that_were_already_restarted(kubelet: Kubele
     assert primary(kubelet.kube) == old
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "refusal",
     [
@@ -160,6 +161,7 @@ def test_budget_that_blocks_the_eviction_is_named(kubelet: Kubelet, monkeypatch:
     assert started(kubelet) == before
 
 
+@pytest.mark.variation
 def test_no_eviction_if_a_member_left_while_a_budget_blocked_it(
     kubelet: Kubelet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -204,6 +206,7 @@ def test_restart_stops_without_its_lock_or_on_request(kubelet: Kubelet) -> None:
     assert started(kubelet) == before
 
 
+@pytest.mark.variation
 def test_error_in_the_progress_callback_stops_before_the_next_server(kubelet: Kubelet) -> None:
     before = started(kubelet)
 

@@ -135,6 +135,7 @@ def interrupt(monkeypatch: pytest.MonkeyPatch, function: str, run_step: Callable
         run_step()
 
 
+@pytest.mark.quick_cases("router-")
 @pytest.mark.parametrize("clause", ["", "RETAIN CURRENT PASSWORD"])
 @pytest.mark.parametrize("account", ACCOUNTS)
 def test_trusting_the_server_never_restores_a_leaked_password(kube, group, account, clause):
@@ -148,6 +149,7 @@ def test_trusting_the_server_never_restores_a_leaked_password(kube, group, accou
     assert accepted_by(leaked) == accepted_by(emergency) == 0 and accepted_by(login(kube, account)) == 3
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("account", ACCOUNTS)
 def test_trusting_the_secret_does_not_call_its_password_new(kube, group, account):
     kept = login(kube, account)
@@ -161,6 +163,7 @@ def test_trusting_the_secret_does_not_call_its_password_new(kube, group, account
     assert login(kube, account) == kept and (accepted_by(kept), accepted_by(other)) == (3, 0)
 
 
+@pytest.mark.variation
 def test_approved_new_password_does_not_cover_restoring_that_of_the_secret(kube, group, monkeypatch, tmp_path):
     old = login(kube, "operator")
     kube.label("innodbclusters", "demo", {PROTECTED: "on"})
@@ -176,6 +179,7 @@ def test_approved_new_password_does_not_cover_restoring_that_of_the_secret(kube,
     assert accepted_by(login(kube, "operator")) == 3
 
 
+@pytest.mark.variation
 def test_old_password_is_discarded_before_either_way(kube, group):
     rotate("root")
     leaked = login(kube, "root")
@@ -187,6 +191,7 @@ def test_old_password_is_discarded_before_either_way(kube, group):
     assert accepted_by(leaked) == 0 and accepted_by(login(kube, "root")) == 3
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("function", ["store_pending", "_alter"])
 @pytest.mark.parametrize("account", ACCOUNTS)
 def test_interrupted_rotation_resumes_without_a_question(kube, monkeypatch, account, function):
@@ -196,6 +201,7 @@ def test_interrupted_rotation_resumes_without_a_question(kube, monkeypatch, acco
     assert login(kube, account) != old and accepted_by(login(kube, account)) == 3
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("function", ["store_pending", "_alter"])
 def test_interrupted_choice_resumes_although_only_the_operator_can_log_in(kube, group, monkeypatch, function):
     leaked = login(kube, "operator")
@@ -207,6 +213,7 @@ def test_interrupted_choice_resumes_although_only_the_operator_can_log_in(kube, 
     assert accepted_by(leaked) == 0 and accepted_by(login(kube, "operator")) == 3
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("account", ACCOUNTS)
 def test_pending_password_that_was_replaced_is_not_restored(kube, group, monkeypatch, account):
     interrupt(monkeypatch, "_alter", lambda: rotate(account, "killed"))
@@ -218,6 +225,7 @@ def test_pending_password_that_was_replaced_is_not_restored(kube, group, monkeyp
     assert accepted_by(Credentials(secret.user, secret.password)) == 0 and accepted_by(login(kube, account)) == 3
 
 
+@pytest.mark.variation
 def test_refusal_names_the_secret_to_correct_if_no_login_works(kube, group, fast_clock):
     for account in ("root", "operator"):
         alter_user(group, login(kube, account).user)
@@ -290,6 +298,7 @@ def test_run_resumes_after_a_kill_at_every_change(kube: Kube, monkeypatch: pytes
     assert changes > 12
 
 
+@pytest.mark.variation
 def test_secret_keeps_the_old_password_while_a_member_lags(kube: Kube, group: list[Server]) -> None:
     old = login(kube, "root")
     with session(THREE[2], SERVER_PORT, ROOT) as blocker:
@@ -320,6 +329,7 @@ def test_member_that_missed_a_rotation_gets_the_passwords_when_it_rejoins(kube, 
     assert [accepted_by(login(kube, account)) for account in ACCOUNTS] == [3, 3, 3] and not any(map(accepted_by, old))
 
 
+@pytest.mark.variation
 def test_root_is_kept_if_it_is_the_only_login_for_an_absent_member(kube, group):
     alter_user(group, login(kube, "operator").user)
     kube.patch_cluster("demo", {"spec": {"instances": 4}})
@@ -336,6 +346,7 @@ def test_cluster_without_a_group_is_refused(kube, fast_clock):
         rotate("root")
 
 
+@pytest.mark.variation
 def test_rotation_gives_way_to_a_backup_lock_and_resumes(kube, monkeypatch):
     monkeypatch.setattr(servers, "LOCK_SECONDS", 1)
     old = login(kube, "root")
@@ -347,6 +358,7 @@ def test_rotation_gives_way_to_a_backup_lock_and_resumes(kube, monkeypatch):
     assert login(kube, "root") != old and accepted_by(old) == accepted_by(login(kube, "root")) == 3
 
 
+@pytest.mark.variation
 def test_managed_secret_is_applied_but_never_written(kube: Kube) -> None:
     old = login(kube, "root")
     kube.annotate("secrets", "demo-secret", {"meta.helm.sh/release-name": "db"})
@@ -361,6 +373,7 @@ def test_managed_secret_is_applied_but_never_written(kube: Kube) -> None:
     assert kube.get("secrets", "demo-secret") == edited
 
 
+@pytest.mark.variation
 def test_shared_secret_changes_only_after_every_cluster_has_the_password(kube: Kube) -> None:
     old = login(kube, "root")
     make_cluster(kube, "other")
@@ -379,6 +392,7 @@ def test_shared_secret_changes_only_after_every_cluster_has_the_password(kube: K
     assert login(kube, "root") != old and accepted_by(old) == accepted_by(login(kube, "root")) == 3
 
 
+@pytest.mark.variation
 def test_unsafe_clusters_are_refused(kube: Kube, group: list[Server], monkeypatch: pytest.MonkeyPatch) -> None:
     before = kube.all("secrets")
     kube.patch_cluster("demo", {"spec": {"instances": 4}})

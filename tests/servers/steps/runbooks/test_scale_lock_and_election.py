@@ -70,6 +70,7 @@ def test_other_runbooks_are_refused_while_scaling(kube: Kube, monkeypatch: pytes
     assert holder(kube) is None
 
 
+@pytest.mark.variation
 def test_retry_resumes_under_its_own_lock(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     fail_scaling(monkeypatch, Temporary, workflow="scale-1")
     assert holder(kube) == "scale-1"
@@ -135,6 +136,7 @@ def test_each_secondary_is_compared_once_if_the_primary_is_removed(servers, heav
     assert [addresses.count(server.address) for server in servers[:2]] == [1, 1]
 
 
+@pytest.mark.variation
 def test_approval_covers_another_new_primary_but_not_an_added_switch(kube, servers, heaviest, monkeypatch):
     actions = []
     monkeypatch.setattr(scale_step, "apply_action", lambda *given: actions.append(str(given[3])))
@@ -150,6 +152,7 @@ def test_approval_covers_another_new_primary_but_not_an_added_switch(kube, serve
         scale(2)
 
 
+@pytest.mark.variation
 def test_switch_primary_prefers_the_highest_weight(heaviest: str) -> None:
     assert switch(dry_run=True).new_primary == heaviest
 
@@ -164,6 +167,7 @@ def test_switchover_drill_prefers_the_highest_weight(kube: Kube, heaviest: str) 
     assert [member.pod for member in topology.members if member.id == chosen] == [heaviest]
 
 
+@pytest.mark.variation
 def test_rolling_restart_prefers_the_highest_weight(kube: Kube, heaviest: str) -> None:
     def stop_at_first_event(event: restart.RestartEvent) -> None:
         raise Refused(f"{event.kind} {event.pod}")

@@ -210,6 +210,7 @@ def test_rejection_by_the_third_member_rolls_everything_back(pods: Pods) -> None
             )
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("settings", "message"),
     [
@@ -227,6 +228,7 @@ def test_invalid_setting_changes_nothing(pods: Pods, settings: str, message: str
     assert full_state(pods) == before
 
 
+@pytest.mark.variation
 def test_all_invalid_settings_are_reported_together(pods: Pods) -> None:
     wrong = "server_id=7; max_conections=300; sql_mode=NONSENSE; max_connections=1; long_query_time=2"
     before = full_state(pods)
@@ -261,6 +263,7 @@ def test_run_and_dry_run_are_refused_if_a_member_is_unreachable(pods: Pods) -> N
         pods.report_running(away)
 
 
+@pytest.mark.variation
 def test_drift_is_reported_and_reset_to_the_spec(pods: Pods) -> None:
     readers = values_on_members(pods, "super_read_only")
     sql(pods, "demo-1", "SET PERSIST long_query_time = 3")
@@ -290,6 +293,7 @@ def test_drift_is_reported_and_reset_to_the_spec(pods: Pods) -> None:
     )
 
 
+@pytest.mark.variation
 def test_setting_that_prevents_startup_is_rolled_back(pods: Pods) -> None:
     before, pids = full_state(pods), started(pods)
     old = primary(pods.kube)
@@ -319,6 +323,7 @@ def interrupt_run(pods: Pods, monkeypatch: pytest.MonkeyPatch) -> None:
     assert values_on_members(pods, "max_connections") == [300, 151, 151]
 
 
+@pytest.mark.variation
 def test_killed_run_is_resumed(pods: Pods, monkeypatch: pytest.MonkeyPatch) -> None:
     interrupt_run(pods, monkeypatch)
     with pytest.raises(Refused, match="nothing was changed: .*is locked by workflow 'set-config-1'"):
@@ -328,6 +333,7 @@ def test_killed_run_is_resumed(pods: Pods, monkeypatch: pytest.MonkeyPatch) -> N
     assert cluster_lock.read(pods.kube.cluster("demo")) is None
 
 
+@pytest.mark.variation
 def test_killed_run_is_undone_by_the_exit_handler(pods: Pods, monkeypatch: pytest.MonkeyPatch) -> None:
     before = full_state(pods)
     interrupt_run(pods, monkeypatch)
@@ -335,6 +341,7 @@ def test_killed_run_is_undone_by_the_exit_handler(pods: Pods, monkeypatch: pytes
     assert full_state(pods) == before
 
 
+@pytest.mark.variation
 def test_rollback_restores_the_others_and_finishes_when_a_member_returns(
     pods: Pods, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -57,6 +57,7 @@ def server(running: Any, request: pytest.FixtureRequest, monkeypatch: pytest.Mon
     return running
 
 
+@pytest.mark.variation
 def test_types_and_ranges_match_variables_metadata(server: Any) -> None:
     require_feature("performance_schema.variables_metadata")
     rows = query(
@@ -195,6 +196,7 @@ def set_all(members: dict[str, Any], text: str) -> None:
     set_everywhere(members, {pod: parse(text) for pod in members}, set())
 
 
+@pytest.mark.variation
 def test_value_is_set_and_persisted_on_every_member(members: dict[str, Any]) -> None:
     before, text = all_variables(members), "max_connections=300; sql_mode=STRICT_ALL_TABLES; long_query_time=2.5"
     kept = keep(members, text)
@@ -211,6 +213,7 @@ def test_value_is_set_and_persisted_on_every_member(members: dict[str, Any]) -> 
     assert all_variables(members) == before
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("text", "pod", "message"),
     [
@@ -303,6 +306,7 @@ def test_persisted_value_hiding_a_static_setting_is_removed_and_restored(members
     query(members["demo-1"], "RESET PERSIST")
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "text",
     [

@@ -52,6 +52,7 @@ def test_resize_has_finished_and_is_persisted_on_return(kube: Kube, group: list[
     assert pools(group) == [(256, [256])] * 3
 
 
+@pytest.mark.variation
 def test_only_one_member_resizes_at_a_time(kube: Kube, group: list[Server], monkeypatch: pytest.MonkeyPatch) -> None:
     codes = []
     with ExitStack() as stack:
@@ -78,6 +79,7 @@ def test_failure_on_a_secondary_spares_the_primary_and_persists_nothing(kube: Ku
     assert found[0] == (128, []) and not any(persisted for _, persisted in found)
 
 
+@pytest.mark.variation
 def test_resize_is_awaited_without_the_status_code(kube, group, monkeypatch):
     """MySQL before 8.0.31 has only the text of the status."""
 

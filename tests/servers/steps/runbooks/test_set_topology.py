@@ -131,6 +131,7 @@ def _wait_for_value(server: Server, sql: str, wanted: int) -> None:
     eventually(lambda: run(server, sql)[0][0] == wanted)
 
 
+@pytest.mark.variation
 def test_other_runbooks_are_refused_in_multi_primary_mode(kube: Kube) -> None:
     change("multi-primary")
     with pytest.raises(Refused, match="mode=single-primary"):
@@ -155,6 +156,7 @@ def test_other_runbooks_are_refused_in_multi_primary_mode(kube: Kube) -> None:
     )
 
 
+@pytest.mark.variation
 def test_mode_with_a_lifetime_is_reverted_by_undo_or_reap(kube: Kube) -> None:
     outputs = change("multi-primary", lifetime="30m")
     assert outputs.goes_back and outputs.expires and primaries(kube) == ALL
@@ -176,6 +178,7 @@ def test_mode_with_a_lifetime_is_reverted_by_undo_or_reap(kube: Kube) -> None:
     kube.delete("workflows", "run-1")
 
 
+@pytest.mark.variation
 def test_interrupted_switch_is_undone(kube: Kube) -> None:
     change("multi-primary")
     record = mode_record(kube)
@@ -204,6 +207,7 @@ def fail_switch_to_multi(monkeypatch, error):
     return raised.value
 
 
+@pytest.mark.variation
 def test_failed_switch_is_rolled_back_with_its_auto_increment_settings(kube, servers, monkeypatch):
     before = primaries(kube)
     assert f"rolled back, and {before} is the only primary" in str(fail_switch_to_multi(monkeypatch, StepError))
@@ -211,6 +215,7 @@ def test_failed_switch_is_rolled_back_with_its_auto_increment_settings(kube, ser
     assert [run(server, PERSISTED) for server in servers] == [[]] * 3
 
 
+@pytest.mark.variation
 def test_refusal_skips_the_exit_handler_unless_an_earlier_attempt_started_the_switch(kube, monkeypatch, tmp_path):
     def refusal_skips_the_handler():
         (tmp_path / UNCHANGED).unlink(missing_ok=True)
@@ -226,6 +231,7 @@ def test_refusal_skips_the_exit_handler_unless_an_earlier_attempt_started_the_sw
     assert not refusal_skips_the_handler()
 
 
+@pytest.mark.variation
 def test_approval_covers_another_table_but_not_another_finding(kube, servers, monkeypatch):
     def to_multi():
         return change("multi-primary", lifetime="30m", accept="tables-without-key")
@@ -247,6 +253,7 @@ def test_approval_covers_another_table_but_not_another_finding(kube, servers, mo
         run(writer, "DROP SCHEMA later")
 
 
+@pytest.mark.variation
 def test_incompatible_tables_are_refused_unless_accepted(kube: Kube, servers: list[Server]) -> None:
     first = servers[0]
     run(first, "CREATE SCHEMA wrong")
@@ -281,6 +288,7 @@ def test_incompatible_tables_are_refused_unless_accepted(kube: Kube, servers: li
         run(first, "DROP SCHEMA wrong")
 
 
+@pytest.mark.variation
 def test_sample_data_of_an_older_release_is_compatible_after_a_reload(
     kube: Kube, servers: list[Server], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -303,6 +311,7 @@ def test_sample_data_of_an_older_release_is_compatible_after_a_reload(
         run(servers[0], "DROP SCHEMA employees")
 
 
+@pytest.mark.variation
 def test_serializable_sessions_and_open_transactions_need_acceptance(
     kube: Kube, servers: list[Server], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -336,6 +345,7 @@ def test_serializable_sessions_and_open_transactions_need_acceptance(
         close(late)
 
 
+@pytest.mark.variation
 def test_switch_is_refused_during_another_group_action(
     kube: Kube, servers: list[Server], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -365,6 +375,7 @@ def test_switch_is_refused_during_another_group_action(
     run(servers[1], "DROP SCHEMA held")
 
 
+@pytest.mark.variation
 def test_multi_primary_mode_is_refused_with_mixed_versions(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     # Fake a different version for one member, because only one MySQL version is installed.
     def read(*given: Any) -> ClusterSnapshot:
@@ -380,6 +391,7 @@ def test_multi_primary_mode_is_refused_with_mixed_versions(kube: Kube, monkeypat
     assert "single-primary (unchanged)" in change("single-primary").summary
 
 
+@pytest.mark.variation
 def test_member_that_missed_the_switch_back_rejoins_only_in_the_new_mode(
     kube: Kube, servers: list[Server], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -401,6 +413,7 @@ def test_member_that_missed_the_switch_back_rejoins_only_in_the_new_mode(
     )
 
 
+@pytest.mark.variation
 def test_dry_run_warns_about_the_operator_and_a_missing_lifetime(kube: Kube) -> None:
     for lifetime, warned in ((None, True), ("30m", False)):
         summary = " ".join(change("multi-primary", lifetime=lifetime, dry_run=True).summary.split())
@@ -409,6 +422,7 @@ def test_dry_run_warns_about_the_operator_and_a_missing_lifetime(kube: Kube) -> 
     assert "Terminating" not in change("single-primary", dry_run=True).summary
 
 
+@pytest.mark.variation
 def test_unready_pod_blocks_only_the_switch_to_multi_primary(kube: Kube) -> None:
     def ready(status: str) -> None:
         conditions = [{"type": "PodScheduled", "status": "True"}, {"type": "Ready", "status": status}]
@@ -427,6 +441,7 @@ def test_unready_pod_blocks_only_the_switch_to_multi_primary(kube: Kube) -> None
         ready("True")
 
 
+@pytest.mark.variation
 def test_pending_operator_work_blocks_only_the_switch_to_multi_primary(
     kube: Kube, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -440,6 +455,7 @@ def test_pending_operator_work_blocks_only_the_switch_to_multi_primary(
         kube.annotate("pods", "demo-1", {CREATION_ANNOTATION: None})
 
 
+@pytest.mark.variation
 def test_switch_is_refused_while_a_drill_holds_the_lock(kube: Kube) -> None:
     drill = {cluster_lock.ANNOTATION: json.dumps({"workflow": "drill-1", "fault": "kill", "since": cluster_lock.now()})}
     kube.patch("innodbclusters", "demo", {"metadata": {"annotations": drill}})
@@ -453,6 +469,7 @@ def test_switch_is_refused_while_a_drill_holds_the_lock(kube: Kube) -> None:
     assert mode_record(kube) is None and primaries(kube) == "demo-0"
 
 
+@pytest.mark.variation
 def test_only_colliding_auto_increment_settings_are_changed() -> None:
     plugin = {f"demo-{n}": Said(increment=7, offset=1000 + n) for n in range(3)}
     assert numbering(plugin) == {"demo-0": (7, 1), "demo-1": (7, 2), "demo-2": (7, 3)}, (
@@ -462,6 +479,7 @@ def test_only_colliding_auto_increment_settings_are_changed() -> None:
     assert numbering({f"demo-{n}": Said(increment=10, offset=1) for n in range(3)}) != {}
 
 
+@pytest.mark.variation
 def test_lifetime_is_parsed_and_range_checked() -> None:
     assert [parse_lifetime(each) for each in ("30m", "1h30m", "90s")] == [1800, 5400, 90]
     for wrong in ("30", "m30", "1y", "soon"):

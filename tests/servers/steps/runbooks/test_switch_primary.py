@@ -71,6 +71,7 @@ def test_measured_switch_loses_no_writes_and_cleans_up(
     close(connection)
 
 
+@pytest.mark.variation
 def test_member_with_the_highest_weight_is_chosen(kube: Kube, servers: list[Server]) -> None:
     old, heavy = primary(kube), another(kube)
     run(servers[int(heavy[-1])], "SET GLOBAL group_replication_member_weight = 90")
@@ -88,6 +89,7 @@ def test_member_with_the_highest_weight_is_chosen(kube: Kube, servers: list[Serv
         run(servers[int(heavy[-1])], "SET GLOBAL group_replication_member_weight = 50")
 
 
+@pytest.mark.variation
 def test_member_on_a_cordoned_node_is_not_chosen(kube: Kube) -> None:
     first = another(kube)
     node = f"node-{first[-1]}"
@@ -101,6 +103,7 @@ def test_member_on_a_cordoned_node_is_not_chosen(kube: Kube) -> None:
     assert node_problem(kube, "node-9") == "its node node-9 no longer exists"
 
 
+@pytest.mark.variation
 def test_off_node_moves_only_a_primary_that_is_on_the_node(kube: Kube) -> None:
     old = primary(kube)
     node = f"node-{old[-1]}"
@@ -126,6 +129,7 @@ def test_unknown_off_node_is_refused_only_if_nodes_can_be_read(kube: Kube, monke
     assert "warning: nodes cannot be read" in switch(off_node="node-9").summary
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "taint", ["ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted", "DeletionCandidateOfClusterAutoscaler"]
 )
@@ -145,6 +149,7 @@ def test_switch_to_the_current_primary_changes_nothing(kube: Kube) -> None:
     assert (outputs.old_primary, outputs.new_primary) == (old, old) and "is already the primary" in outputs.summary
 
 
+@pytest.mark.variation
 def test_interrupted_switch_is_resumed_and_not_repeated(kube: Kube, servers: list[Server]) -> None:
     new = another(kube)
     before = {"from": primary(kube), "to": new}
@@ -162,6 +167,7 @@ def test_interrupted_switch_is_resumed_and_not_repeated(kube: Kube, servers: lis
     assert "nothing was measured" in outputs.summary and cluster_lock.read(kube.cluster("demo")) is None
 
 
+@pytest.mark.variation
 def test_lock_release_is_retried_and_its_failure_fails_the_run(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     new, tries, release = another(kube), list[int](), cluster_lock.release
 
@@ -197,6 +203,7 @@ def test_switch_is_refused_if_another_workflow_holds_the_lock(kube: Kube) -> Non
     assert primary(kube) == old
 
 
+@pytest.mark.variation
 def test_approval_covers_another_candidate_but_not_another_old_primary(kube, servers, monkeypatch):
     old = primary(kube)
     planned = ask_and_approve(kube, "demo", monkeypatch, switch)
@@ -224,6 +231,7 @@ def test_failed_switch_reports_the_actual_primary(kube, monkeypatch):
     assert cluster_lock.read(kube.cluster("demo")) is None
 
 
+@pytest.mark.variation
 def test_rolling_restart_ignores_read_replicas(kube: Kube) -> None:
     given = {"method": "pod", "since": None, "member_timeout_seconds": 0, "measure": False, **NO_APP}
     target = {"namespace": "tiphys", "cluster": "demo", "workflow": "mine"}
@@ -231,6 +239,7 @@ def test_rolling_restart_ignores_read_replicas(kube: Kube) -> None:
     assert "demo-2" in outputs.summary and "demo-reports" not in outputs.summary
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("runbook", "given", "plan"),
     [
@@ -280,6 +289,7 @@ def test_unknown_member_error_lists_the_members(kube: Kube) -> None:
         switch("demo-7")
 
 
+@pytest.mark.variation
 def test_open_transaction_is_aborted_after_its_timeout(kube: Kube, servers: list[Server]) -> None:
     old, new = servers[int(primary(kube)[-1])], another(kube)
     run(old, "CREATE SCHEMA IF NOT EXISTS shop")
@@ -315,6 +325,7 @@ def test_multi_primary_mode_is_refused(kube: Kube, servers: list[Server]) -> Non
         run(servers[0], "SELECT group_replication_switch_to_single_primary_mode()")
 
 
+@pytest.mark.variation
 def test_measured_switch_is_refused_if_writes_fail(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     old = primary(kube)
     monkeypatch.setattr(Kube, "service_address", lambda *_: f"{NET}.99")

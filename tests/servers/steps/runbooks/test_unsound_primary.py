@@ -160,6 +160,7 @@ def writing(*servers):
             writer.result()
 
 
+@pytest.mark.variation
 def test_shifted_member_is_not_chosen_in_any_stage_of_the_shift(kube, group):
     def choices():
         return {switch(dry_run=True).new_primary, restart_choice(kube), drill_choice(kube)}
@@ -201,6 +202,7 @@ def test_named_member_needs_the_acceptance(kube, group, capsys):
     assert primary(kube) == "demo-1"
 
 
+@pytest.mark.variation
 def test_restart_remembers_a_divergence_that_is_no_longer_visible(kube, group, monkeypatch):
     def hide_divergence(self, *_):
         purge(group[1])
@@ -215,6 +217,7 @@ def test_restart_remembers_a_divergence_that_is_no_longer_visible(kube, group, m
         restart.restart(kube, "demo", ROOT, RestartOptions(), workflow="run-1", on_progress=stop)
 
 
+@pytest.mark.variation
 def test_group_does_not_elect_an_unsound_member_if_mysql_forbids_the_switchover(kube, group, monkeypatch):
     def forbid(*_, **__):
         raise StepError(restart.NOT_LOWEST_VERSION)
@@ -233,6 +236,7 @@ def test_group_does_not_elect_an_unsound_member_if_mysql_forbids_the_switchover(
     assert [sql(server, WEIGHT)[0][0] for server in group] == [50, 90, 0]
 
 
+@pytest.mark.variation
 def test_set_topology_skips_an_unsound_member_unless_it_is_named_and_accepted(kube, group):
     diverge(group, 1)
     sql(group[0], TO_MULTI)
@@ -244,6 +248,7 @@ def test_set_topology_skips_an_unsound_member_unless_it_is_named_and_accepted(ku
     assert run_advice().primaries == "demo-1"
 
 
+@pytest.mark.variation
 def test_busy_or_lagging_members_are_not_refused(kube, group):
     with writing(group[0], group[0]):
         for _ in range(3):
@@ -257,6 +262,7 @@ def test_busy_or_lagging_members_are_not_refused(kube, group):
             set_mode("single-primary", pod, dry_run=True)
 
 
+@pytest.mark.variation
 def test_secondaries_that_commit_before_a_slow_primary_are_not_refused(kube, group, monkeypatch):
     monkeypatch.setattr(read_facts, "ERRANT_SECONDS", 0.0)
     sql(group[0], "SET GLOBAL binlog_group_commit_sync_delay = 1000000")
@@ -270,6 +276,7 @@ def test_secondaries_that_commit_before_a_slow_primary_are_not_refused(kube, gro
         sql(group[0], "SET GLOBAL binlog_group_commit_sync_delay = 0")
 
 
+@pytest.mark.variation
 def test_runs_are_refused_if_only_unsound_members_could_take_over(kube, group):
     diverge(group, 1)
     diverge(group, 2)
@@ -290,6 +297,7 @@ def test_runs_are_refused_if_only_unsound_members_could_take_over(kube, group):
     assert run_advice().new_primary == primary(kube) == "demo-1"
 
 
+@pytest.mark.variation
 def test_dry_runs_that_would_restart_the_primary_are_refused_if_only_unsound_members_remain(group, operator_objects):
     runs = {
         set_resources: restarting.RESOURCES,
@@ -311,6 +319,7 @@ def scale_to_two():
     return scale_cluster.function("tiphys", "demo", 2, None, False, False, True, 60)
 
 
+@pytest.mark.variation
 def test_scale_cluster_refuses_if_all_remaining_members_differ_from_the_primary(kube, group):
     diverge(group, 2)
     [(server_uuid,)] = sql(group[2], "SELECT @@server_uuid")

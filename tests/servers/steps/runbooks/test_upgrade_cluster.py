@@ -53,6 +53,7 @@ def test_secondaries_are_upgraded_before_the_primary(platform: Platform) -> None
     assert pod_uids(platform) == after, "a repeated upgrade restarts nothing"
 
 
+@pytest.mark.variation
 def test_missing_image_stops_at_the_first_server_and_rolls_back(platform: Platform) -> None:
     ensure_upgraded(platform)
     before, old = pod_uids(platform), primary(platform.kube)
@@ -65,6 +66,7 @@ def test_missing_image_stops_at_the_first_server_and_rolls_back(platform: Platfo
     assert_settled(platform.kube, INSTALLED)
 
 
+@pytest.mark.variation
 def test_server_version_that_differs_from_its_image_rolls_back(platform: Platform) -> None:
     ensure_upgraded(platform)
     before = pod_uids(platform)
@@ -76,6 +78,7 @@ def test_server_version_that_differs_from_its_image_rolls_back(platform: Platfor
     assert_settled(platform.kube, INSTALLED)
 
 
+@pytest.mark.variation
 def test_interrupted_upgrade_is_rolled_back_by_the_exit_handler(platform: Platform) -> None:
     ensure_upgraded(platform)
     kube = platform.kube
@@ -91,6 +94,7 @@ def test_interrupted_upgrade_is_rolled_back_by_the_exit_handler(platform: Platfo
     assert_settled(kube, INSTALLED)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("another_was_upgraded", [False, True])
 def test_rollback_does_not_wait_for_a_dead_member(
     platform: Platform, monkeypatch: pytest.MonkeyPatch, another_was_upgraded: bool
@@ -119,6 +123,7 @@ def test_rollback_does_not_wait_for_a_dead_member(
     assert_settled(kube, INSTALLED)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("version", "more", "message"),
     [
@@ -143,6 +148,7 @@ def test_unsafe_upgrade_is_refused_before_any_change(
     assert (platform.kube.cluster("demo")["spec"], pod_uids(platform)) == before
 
 
+@pytest.mark.variation
 def test_operator_version_comes_from_the_deployment_before_the_annotation(platform: Platform) -> None:
     ensure_upgraded(platform)
     kube = platform.kube

@@ -51,6 +51,7 @@ def mysqlbinlog_counts(folder):
     )
 
 
+@pytest.mark.variation
 def test_row_counts_are_those_of_the_server_and_of_mysqlbinlog(shop, tmp_path):
     columns = ", ".join(f"c{number} {kind}" for number, kind in enumerate(VALUES))
     documents = ", ".join(f"j{number} JSON" for number in range(9))
@@ -123,6 +124,7 @@ def test_large_rows_are_counted_in_bounded_memory(shop):
     assert used - baseline < 12_000_000
 
 
+@pytest.mark.variation
 def test_table_filter_matches_every_statement_that_changes_the_table(shop):
     shop.commit("CREATE TABLE shop.other (orders INT PRIMARY KEY)", "INSERT INTO shop.other VALUES (1)")
     hits = [
@@ -160,6 +162,7 @@ def test_password_hashes_are_hidden_and_control_characters_are_escaped(shop):
     assert not re.search(r"sesame|\$[AB]\$|0x24", text + json.dumps(listed(shop)))
 
 
+@pytest.mark.variation
 def test_encrypted_archive_is_read_with_key_from_environment_or_secret(shop, kube, monkeypatch, tmp_path):
     monkeypatch.setenv("TIPHYS_BACKUP_KEY", key := base64.b64encode(os.urandom(32)).decode())
     gtid = str(shop.commit("INSERT INTO shop.orders (id) VALUES (1)"))
@@ -174,6 +177,7 @@ def test_encrypted_archive_is_read_with_key_from_environment_or_secret(shop, kub
     assert "is not empty" in run(shop, "binlogs export", "--to", tmp_path, code=1)
 
 
+@pytest.mark.variation
 def test_damage_is_named_and_the_rest_is_still_read(shop, tmp_path):
     shop.commit("TRUNCATE shop.orders", "FLUSH BINARY LOGS")
     gtid = str(shop.commit("INSERT INTO shop.orders (id) VALUES (1)"))
@@ -184,6 +188,7 @@ def test_damage_is_named_and_the_rest_is_still_read(shop, tmp_path):
     assert mysqlbinlog_counts(tmp_path) == {(gtid, "insert"): 1}
 
 
+@pytest.mark.variation
 def test_status_and_the_list_of_backups_show_spans_gaps_and_histories(shop):
     backup = shop.back_up()
     shop.commit("TRUNCATE shop.orders")
@@ -214,6 +219,7 @@ def test_status_and_the_list_of_backups_show_spans_gaps_and_histories(shop):
     assert shop.archive.manifest_key(0) in run(shop, "binlogs status", code=1)
 
 
+@pytest.mark.variation
 def test_bad_input_is_explained(shop):
     for arguments, code, message in (
         ("--around 2026-01-01T10:00", 2, "has no time zone"),

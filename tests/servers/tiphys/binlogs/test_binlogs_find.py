@@ -53,6 +53,7 @@ def test_small_wrong_delete_is_found_among_routine_traffic(shop):
     assert last_command(text) == undo and "Not shown: 1 row." in text and "@1  698\n" in text
 
 
+@pytest.mark.variation
 def test_mistyped_table_matches_nothing_and_latin1_statements_are_found(shop):
     shop.commit("CREATE SCHEMA fmt", "CREATE TABLE fmt.café (id INT PRIMARY KEY, Größe VARCHAR(9) CHARSET latin1)")
     with shop.primary.connect() as connection:
@@ -77,6 +78,7 @@ def test_mistyped_table_matches_nothing_and_latin1_statements_are_found(shop):
     assert [command.partition(f"before-gtid={truncate}")[2] for command in commands] == endings
 
 
+@pytest.mark.variation
 def test_keys_of_each_type_match_before_and_after_images(shop):
     cases = {
         "INT": ("-5", "-5", "7"),
@@ -117,6 +119,7 @@ def test_keys_of_each_type_match_before_and_after_images(shop):
         assert message in " ".join(run(shop, f"binlogs {arguments}", code=code).split())
 
 
+@pytest.mark.variation
 def test_names_are_those_at_the_time_of_each_transaction(shop, kube, monkeypatch):
     monkeypatch.setenv("TIPHYS_BACKUP_KEY", key := base64.b64encode(os.urandom(32)).decode())
     early = shop.commit("INSERT INTO shop.orders VALUES (1, 'a')")
@@ -146,6 +149,7 @@ def test_names_are_those_at_the_time_of_each_transaction(shop, kube, monkeypatch
     kube.delete("secrets", "tiphys-backup-key")
 
 
+@pytest.mark.variation
 def test_names_are_withheld_if_ddl_may_be_missing(shop):
     shop.commit("CREATE TABLE shop.t (id INT PRIMARY KEY, a INT, b INT)", "CREATE TABLE shop.u LIKE shop.t")
     shop.commit("SET sql_log_bin = 0", "ALTER TABLE shop.u MODIFY a BIGINT")
@@ -169,6 +173,7 @@ def test_names_are_withheld_if_ddl_may_be_missing(shop):
     assert shown(shop, gtid, "--history", "twin")["history"] == "twin"
 
 
+@pytest.mark.variation
 def test_live_server_names_the_columns_only_of_an_unchanged_table(shop, kube):
     sql(shop.primary, "CREATE TABLE shop.t (id INT PRIMARY KEY, a INT)")
     shop = Archived([shop.primary], shop.bucket)
@@ -185,6 +190,7 @@ def test_live_server_names_the_columns_only_of_an_unchanged_table(shop, kube):
     assert shown(shop, altered, *live)["rows"][0]["after"] == {"@1": 1, "@2": 2}
 
 
+@pytest.mark.variation
 def test_show_hides_credentials_and_control_characters_and_fits_80_columns(shop):
     name = "shop.`it's\x1b`"
     shop.commit(f"CREATE TABLE {name} (id INT PRIMARY KEY, `a\x07` TEXT, password CHAR(9), j JSON, big LONGTEXT)")

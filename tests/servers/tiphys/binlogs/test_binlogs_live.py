@@ -54,6 +54,7 @@ def words(text):
     return " ".join(text.split())
 
 
+@pytest.mark.variation
 def test_updates_of_a_column_become_one_undo_command_after_harmless_ddl(commit):
     update = "UPDATE shop.items SET {} WHERE id = {}".format
     wrong = GtidSet()
@@ -73,6 +74,7 @@ def test_updates_of_a_column_become_one_undo_command_after_harmless_ddl(commit):
     assert "  * price  5 -> 6\n" in run(DEMO, "binlogs show", right)
 
 
+@pytest.mark.variation
 def test_unlogged_cascades_cause_a_warning(commit, group, monkeypatch):
     child = "CREATE TABLE shop.{} (id INT PRIMARY KEY, up INT, FOREIGN KEY (up) REFERENCES {} (id) ON DELETE {})".format
     commit(child("offers", "items", "CASCADE"), child("clicks", "offers", "SET NULL"))
@@ -133,6 +135,7 @@ def test_primary_is_read_unless_only_a_secondary_has_the_binlogs(commit, group):
     assert "has not executed" in run(DEMO, "binlogs show", f"{first}999", code=1)
 
 
+@pytest.mark.variation
 def test_search_starts_at_the_file_that_covers_its_period(commit, group, monkeypatch):
     old = commit(*(f"DELETE FROM shop.items WHERE id = {number}" for number in range(10)))
     for member in group:
@@ -160,6 +163,7 @@ def test_refused_port_forward_names_the_permission(monkeypatch):
     assert "get and create on pods/portforward in namespace tiphys" in run(DEMO, "binlogs list", code=1)
 
 
+@pytest.mark.variation
 def test_certificate_is_verified_if_the_setting_is_on(kube):
     kube.create("secrets", secret("demo-ca", **{"ca.pem": issued()["ca.pem"]}))
     settings = {"metadata": {"name": "tiphys-settings"}, "data": {"mysql-tls-verify": "on"}}

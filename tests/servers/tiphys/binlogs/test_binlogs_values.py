@@ -26,6 +26,8 @@ from tiphys.binlogs.reading import ArchiveReader
 from tiphys.binlogs.row_search import RowSearch
 from tiphys.clients.cluster import Cluster, address
 
+pytestmark = pytest.mark.variation
+
 EXAMPLES = int(os.environ.get("TIPHYS_EXAMPLES", "300"))
 COLLATIONS = "SELECT character_set_name, collation_name, id FROM information_schema.collations WHERE id <> 63"
 SCALARS = ("-1.50", "CAST('-01:02:03.4' AS TIME(1))", "DATE'2026-01-02'", "TIMESTAMP'2026-01-02 03:04:05.6'", "x'00ff'")

@@ -17,6 +17,8 @@ from tiphys.clients.cluster import Address, Cluster
 from tiphys.clients.secret_names import secret_name
 from tiphys.install import artifacts, credentials, images, instance, kustomize, pack
 
+pytestmark = pytest.mark.variation
+
 __all__ = ["helm"]
 
 DIGEST = "sha256:" + "0123456789abcdef" * 4

@@ -6,6 +6,7 @@ import re
 from importlib.metadata import version
 from pathlib import Path
 
+import pytest
 import yaml
 
 from tests.help.tiphys.helm import PROJECT, Helm, Object, Objects, helm, of_kind, parse
@@ -42,6 +43,7 @@ def identities(objects: Objects) -> set[tuple[str, str, str]]:
     return {(item["metadata"].get("namespace", ""), kind, name) for (kind, name), item in objects.items()}
 
 
+@pytest.mark.variation
 def test_teams_get_separate_objects_and_cannot_grant_themselves_more(helm: Helm, tmp_path: Path) -> None:
     edited = tmp_path / "edited-by-the-team.yaml"
     edited.write_text("nodePermissions: {enabled: true}\nevents: {namespace: orders}\n")

@@ -128,6 +128,7 @@ def test_list_prints_json_and_yaml(s3: Server, form: str) -> None:
     assert item["encryption"]["fingerprint"] == "ab12" and item["verification"]["rtoSeconds"] == 41.3
 
 
+@pytest.mark.variation
 def test_show_prints_details_tables_and_the_restore_command(s3: Server) -> None:
     code, out, _ = call("show", "shop-20261101-013000")
     assert code == 0 and max(len(line) for line in out.splitlines()) <= 100
@@ -151,6 +152,7 @@ def test_show_prints_details_tables_and_the_restore_command(s3: Server) -> None:
     assert json.loads(out)["name"] == "shop-20261121-013000" and json.loads(out)["tables"]["shop"]["customer"] == 12
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("name", "expected"),
     [

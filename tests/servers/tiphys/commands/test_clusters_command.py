@@ -93,6 +93,7 @@ def test_backups_with_and_without_the_prefix_are_found(team, store):
     assert (row["backup"]["name"], row["verification"]["backup"]) == (newer, older)
 
 
+@pytest.mark.variation
 def test_namespaces_share_a_client_only_if_their_settings_differ_only_in_the_prefix(team, store, faulty):
     store.client.create_bucket(Bucket="prefixes")
     names = {}
@@ -140,6 +141,7 @@ def test_history_supplies_a_drill_that_is_newer_than_the_remaining_runs(team, st
     assert rows("-n", "drilled")["drilled", "games"]["drill"]["verdict"] == "PASS"
 
 
+@pytest.mark.variation
 def test_declared_cluster_in_a_namespace_without_clusters_is_missing_and_shows_its_backup(kube, store, faulty):
     declare(add_namespace(kube, "gone", faulty[0].environment()), lost="labels: {backups: on}")
     name = Stored(store, {"metadata": {"name": "lost", "namespace": "gone"}}, NOW).backup(9)
@@ -163,6 +165,7 @@ def test_damaged_only_manifest_is_unknown_instead_of_none(team, store):
     assert row["backup"] == "unknown" and name in row["notes"][0]
 
 
+@pytest.mark.variation
 def test_forbidden_namespace_is_unknown_and_the_others_are_shown(team, monkeypatch):
     team("secret")
     team("open")

@@ -22,6 +22,8 @@ from tiphys.doctor import argo_config, check_argo, check_controllers
 from tiphys.errors import Forbidden
 from tiphys.install import instance, pack, upstream
 
+pytestmark = pytest.mark.variation
+
 
 @pytest.fixture
 def controller(kube):

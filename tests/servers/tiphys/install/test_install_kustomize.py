@@ -11,6 +11,8 @@ from tests.help.local.apiserver import needs_kubectl
 from tests.help.tiphys.overlays import MANIFESTS, copy_with_few_workflows, named
 from tiphys.install import kustomize, pack
 
+pytestmark = pytest.mark.variation
+
 
 @pytest.fixture(scope="module")
 def manifests(tmp_path_factory: pytest.TempPathFactory) -> Path:

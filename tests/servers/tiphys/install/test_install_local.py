@@ -17,6 +17,8 @@ from tiphys.install import applyset, pack
 from tiphys.install.plan import members
 from tiphys.local.process.settings import Settings
 
+pytestmark = pytest.mark.variation
+
 CONTROL = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "mine"}}
 
 

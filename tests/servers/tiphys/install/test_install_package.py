@@ -6,11 +6,14 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.help import PROJECT
 from tiphys.install import kind, kustomize, pack, upstream
 from tiphys.local.s3 import build
 
 
+@pytest.mark.variation
 def test_built_package_includes_the_manifests(tmp_path: Path) -> None:
     info, lib = tmp_path / "info", tmp_path / "lib"
     info.mkdir()

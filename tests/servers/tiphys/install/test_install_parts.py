@@ -21,6 +21,8 @@ from tests.help.tiphys.install import (
 )
 from tiphys.install import apply, pack, plan
 
+pytestmark = pytest.mark.variation
+
 S3 = "--s3-bucket reports --s3-endpoint http://127.0.0.1:9 --s3-keys none"
 PLAIN = ("tiphys-drains", "tiphys-incidents", "tiphys-nodes", "tiphys-reap", "tiphys-upgrades")
 HELM = {

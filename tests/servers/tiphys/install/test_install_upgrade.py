@@ -13,6 +13,8 @@ from tiphys.doctor import run as doctor
 from tiphys.doctor.findings import ERROR, Finding
 from tiphys.install import bus
 
+pytestmark = pytest.mark.variation
+
 __all__ = ["small_pack"]
 
 STATEFUL_SET = named("apps/v1", "StatefulSet", "eventbus-default-js")

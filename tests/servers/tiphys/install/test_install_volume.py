@@ -18,7 +18,7 @@ from tiphys.errors import ToolError
 from tiphys.install import pack, volume_owner
 
 __all__ = ["helm", "small_pack"]
-pytestmark = pytest.mark.usefixtures("small_pack")
+pytestmark = [pytest.mark.variation, pytest.mark.usefixtures("small_pack")]
 
 CLAIM, DEPLOYMENT = named("v1", "PersistentVolumeClaim", NAME), named("apps/v1", "Deployment", NAME)
 BUCKET = "--s3-bucket outside --s3-endpoint http://127.0.0.1:9000 --s3-keys none"

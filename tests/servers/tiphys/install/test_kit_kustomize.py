@@ -18,6 +18,8 @@ from tiphys.install.plan import make_plan
 from tiphys.local.api.client import Kube as LocalKube
 from tiphys.local.platform import manifests
 
+pytestmark = pytest.mark.variation
+
 SETTINGS = yaml.safe_load((MANIFESTS / "base/settings.yaml").read_text())
 RELEASED_SETTINGS = {**SETTINGS, "data": {**SETTINGS["data"], "drills": "on"}}
 

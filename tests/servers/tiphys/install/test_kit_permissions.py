@@ -90,6 +90,7 @@ def test_reap_without_node_permissions_releases_a_stale_lock(own_api, admin):
     assert not is_locked(admin, "demo")
 
 
+@pytest.mark.variation
 def test_reap_reports_a_cordon_that_it_may_not_remove_and_cleans_up_the_rest(own_api, admin):
     start_drain(admin, "drain-1")
     cluster_lock.acquire(admin, "other", ClusterLock("gone", "switchover", cluster_lock.now()))

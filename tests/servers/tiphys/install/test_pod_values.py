@@ -13,6 +13,8 @@ from tests.help.tiphys.helm import Helm, Object, Objects, by_name, helm, of_kind
 from tests.help.tiphys.install import ARGO, connect, install, named, small_pack
 from tiphys.install import pack, report_encryption
 
+pytestmark = pytest.mark.variation
+
 __all__ = ["helm", "small_pack"]
 
 KINDS = ("WorkflowTemplate", "EventSource", "Sensor", "EventBus")

@@ -44,6 +44,7 @@ def test_platform_folder_provides_the_api_address_and_token_file(tmp_path: Path)
     assert access(tmp_path).tls() is None
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("environ", "url"),
     [

@@ -18,6 +18,8 @@ from tiphys.local.api.errors import ApiError, Unreachable
 from tiphys.local.api.registry import by_plural
 from tiphys.local.apiserver.store import Store
 
+pytestmark = pytest.mark.variation
+
 NAMESPACE = "default"
 
 

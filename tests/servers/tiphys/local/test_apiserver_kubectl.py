@@ -11,7 +11,7 @@ import pytest
 from tests.help.local.apiserver import ApiServer, needs_kubectl
 from tiphys.local.process.launch import Launch, save_launch
 
-pytestmark = needs_kubectl
+pytestmark = [pytest.mark.variation, needs_kubectl]
 
 OBJECTS = """
 apiVersion: v1

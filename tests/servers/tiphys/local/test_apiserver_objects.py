@@ -18,6 +18,8 @@ from kubernetes.client.rest import ApiException
 
 from tests.help.local.apiserver import ApiServer, ApiServerProcess, pod, tls_context
 
+pytestmark = pytest.mark.variation
+
 NAMESPACE = "default"
 
 

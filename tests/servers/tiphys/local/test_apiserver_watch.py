@@ -143,6 +143,7 @@ async def test_subscription_that_exceeds_its_backlog_is_marked_overrun(
     store.close()
 
 
+@pytest.mark.variation
 def test_stalled_watcher_does_not_block_other_watchers(api: ApiServer, core: client.CoreV1Api) -> None:
     with stream(api, "timeoutSeconds=30"), stream(api, "timeoutSeconds=30") as good:
         big = "x" * 100_000

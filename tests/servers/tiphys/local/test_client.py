@@ -17,6 +17,8 @@ from tiphys.local.api.errors import AlreadyExists, ApiError, Conflict, Invalid, 
 from tiphys.local.api.informer import Informer, WorkQueue, reconcile_loop
 from tiphys.local.api.registry import KINDS, by_kind, by_path, by_plural
 
+pytestmark = pytest.mark.variation
+
 NAMESPACE = "default"
 
 

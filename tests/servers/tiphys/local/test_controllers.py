@@ -15,6 +15,8 @@ from tests.help.waiting import eventually_async
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import NotFound, TooManyRequests
 
+pytestmark = pytest.mark.variation
+
 ECHO = """
 import asyncio, os
 async def serve(reader, writer):

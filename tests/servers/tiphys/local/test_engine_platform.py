@@ -26,7 +26,7 @@ from tiphys.local.platform.supervisor import part_environment
 from tiphys.local.process.settings import Settings
 
 Json = dict[str, Any]
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.variation, pytest.mark.asyncio(loop_scope="module")]
 
 
 class EngineProcess:

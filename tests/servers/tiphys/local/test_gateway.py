@@ -90,6 +90,7 @@ def test_key_of_an_externally_created_run_is_a_duplicate(platform: Settings) -> 
     assert call(platform.webhook_port, PATH, {"cluster": "other"}, key="theirs").status == 409
 
 
+@pytest.mark.variation
 def test_200_concurrent_posts_create_200_runs(platform: Settings) -> None:
     before = set(workflows(platform.home))
     with ThreadPoolExecutor(50) as pool:
@@ -249,6 +250,7 @@ def test_rotated_token_takes_effect_without_a_restart(platform: Settings) -> Non
     eventually(lambda: call(platform.webhook_port, PATH, "", token=TOKEN).status == 400)
 
 
+@pytest.mark.variation
 def test_accepted_event_survives_sigkill_while_the_api_server_is_down(tmp_path: Path) -> None:
     server = ApiServer(tmp_path)
     settings = with_webhook_port(server)

@@ -14,6 +14,8 @@ from tests.help.orchestration.alerts import alert, alertmanager, grafana_payload
 from tests.help.waiting import eventually
 from workflows import dispatch_alerts, dispatch_failure
 
+pytestmark = pytest.mark.variation
+
 
 @pytest.fixture(scope="module")
 def gateway(api, kube):

@@ -28,6 +28,8 @@ from tiphys.local.api.errors import ApiError
 from tiphys.local.events.calendar import parse_go_time
 from tiphys.local.process.settings import Settings
 
+pytestmark = pytest.mark.variation
+
 PERSISTENCE = {"catchup": {"enabled": True}, "configMap": {"name": "last-events", "createIfNotExist": True}}
 STARTS = {"often": "do-often", "seldom": "do-seldom"}
 

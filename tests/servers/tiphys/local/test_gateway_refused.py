@@ -8,6 +8,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import pytest
 from click.testing import CliRunner
 
 from eventsources.runbooks import event_source
@@ -31,6 +32,8 @@ from tiphys.cli import cli
 from tiphys.local.api.client import Kube
 from tiphys.local.events.store import Store
 from tiphys.local.events.worker import Worker
+
+pytestmark = pytest.mark.variation
 
 SLOW, NAMED = Runbook("test-slow", DRILL.parameters), Runbook("test-named", DRILL.parameters)
 BODY = {"cluster": "demo", "note": "Not A Name"}

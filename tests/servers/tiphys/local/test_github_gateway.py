@@ -71,6 +71,7 @@ def send(
     return call(platform.webhook_port, "/github", raw, token=None, **sent)
 
 
+@pytest.mark.variation
 def test_repeated_signed_delivery_creates_one_run(platform: Settings) -> None:
     body = dispatch("test-drill", {"cluster": "demo", "max-lost-writes": 3})
     responses = [send(platform, body, is_form=is_form) for is_form in (False, False, True)]

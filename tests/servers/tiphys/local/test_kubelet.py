@@ -18,6 +18,8 @@ from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import Conflict, NotFound
 from tiphys.local.process.launch import LaunchError, exec_env, exec_launch, main_process
 
+pytestmark = pytest.mark.variation
+
 FOREVER = "trap 'exit 0' TERM; echo up; while :; do sleep 600 & wait; done"
 IGNORE_SIGTERM = "trap '' TERM; echo up; while :; do sleep 600 & wait; done"
 

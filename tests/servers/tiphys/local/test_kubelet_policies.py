@@ -206,6 +206,7 @@ async def test_isolation_survives_kubelet_restarts_and_connections_resume(platfo
             assert ANNOTATION not in (now["metadata"].get("annotations") or {})
 
 
+@pytest.mark.variation
 async def test_unenforced_policy_produces_an_event(platform: Cluster) -> None:
     async with Kube.from_home(platform.home) as kube:
         await kube.wait_ready()

@@ -171,6 +171,7 @@ def mirror(folder: Path, key_home: Path | None) -> Source:
     return Source(f"file:{folder}", ("bookworm",), ("main",), signed_by)
 
 
+@pytest.mark.variation
 def test_packages_are_fetched_only_from_a_signed_archive(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     unsigned = mirror(tmp_path / "unsigned", None)
     monkeypatch.setattr(debian_packages, "read_sources", lambda: [unsigned])

@@ -20,6 +20,8 @@ from tiphys.local.process import processes
 from tiphys.local.process.processes import Process, of_platform
 from tiphys.local.process.settings import Settings
 
+pytestmark = pytest.mark.variation
+
 PARTS = ("s3", "apiserver", "engine", "kubelet")
 """Fake components with the real names. The fake kubelet starts a pod that outlives it and ignores SIGTERM."""
 

@@ -30,6 +30,8 @@ from tiphys.local.platform.supervisor import part_environment
 from tiphys.local.process.processes import of_platform
 from tiphys.local.process.settings import NAMESPACE, Settings
 
+pytestmark = pytest.mark.variation
+
 
 def invoke(home: Path, *args: str) -> subprocess.CompletedProcess[str]:
     """Run a command like `tool` does, but in the test process. Use this for commands that start no subprocess."""

@@ -28,6 +28,8 @@ from tiphys.local.s3.publish import repositories
 from tiphys.local.s3.server import build_when_idle
 from tiphys.local.s3.state import State, wait_until_ready
 
+pytestmark = pytest.mark.variation
+
 
 @pytest.fixture
 def settings(tmp_path: Path) -> Settings:

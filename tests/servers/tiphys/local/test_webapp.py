@@ -46,6 +46,7 @@ async def get_pages(environment: dict[str, str], *paths: str) -> list[tuple[int,
         return [await get(path) for path in paths]
 
 
+@pytest.mark.variation
 async def test_a_visit_is_written_and_read_back(database: dict[str, str]) -> None:
     first, second, health = await get_pages(database, "/", "/", "/healthz")
     assert (first[0], second[0], health) == (200, 200, (200, "ok\n"))

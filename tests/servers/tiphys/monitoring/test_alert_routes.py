@@ -14,6 +14,8 @@ from tests.help.orchestration.alerts import alertmanager_with, run_for_payload
 from tests.help.orchestration.notify import receiving
 from tests.help.waiting import eventually
 
+pytestmark = pytest.mark.variation
+
 OURS = {"namespace": "tiphys", "severity": "critical"}
 ALERTS = {
     "MysqlDown": {**OURS, "pod": "db-0"},

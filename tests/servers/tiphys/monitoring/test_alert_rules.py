@@ -20,6 +20,8 @@ from tests.help.tiphys.promtool import DAY, END, HOUR, MINUTE, Controller, Promt
 from tiphys.monitoring.dashboard import PANELS, dashboard
 from workflows.building.metrics import METRICS
 
+pytestmark = pytest.mark.variation
+
 __all__ = ["promtool"]
 
 LIMIT = 2 * HOUR

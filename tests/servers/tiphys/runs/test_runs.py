@@ -67,6 +67,7 @@ def test_submit_creates_a_workflow_and_prints_only_the_requested_format(platform
     assert again.returncode == 1 and "already exists" in again.stderr
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("args", "expected"),
     [
@@ -92,6 +93,7 @@ def test_invalid_parameters_are_rejected_before_a_run_is_created(
     assert set(workflows(platform.home)) == before
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("args", "expected"),
     [
@@ -297,6 +299,7 @@ def test_wait_follows_a_run_to_its_end(platform: Settings) -> None:
         assert "one Succeeded after 1m05s" in process.stderr.read()
 
 
+@pytest.mark.variation
 def test_interrupted_wait_says_that_the_run_continues(platform: Settings) -> None:
     put_run(platform, "left-alone", "Running", [])
     command = [sys.executable, "-m", "tiphys.cli", "--home", str(platform.home), "wait", "left-alone"]
@@ -415,6 +418,7 @@ def test_report_output_is_labelled_as_an_s3_key(platform: Settings) -> None:
     ]
 
 
+@pytest.mark.variation
 @pytest.mark.usefixtures("versitygw")
 def test_report_is_downloaded_from_s3(platform: Settings) -> None:
     with running("tiphys.local.s3", platform):

@@ -11,6 +11,8 @@ from tests.help.backups.server import test_address
 from tests.help.mysql.group import GROUP, mysql_group
 from tests.help.waiting import eventually
 
+pytestmark = pytest.mark.variation
+
 
 @pytest.fixture
 def pair(tmp_path_factory):

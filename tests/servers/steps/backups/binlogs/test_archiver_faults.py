@@ -18,6 +18,8 @@ from tests.help.backups.binlogs import Archived, assert_holds_once, purge, sql
 from tests.help.s3.faults import ALWAYS, Fault, bucket_of
 from tests.help.waiting import eventually
 
+pytestmark = pytest.mark.variation
+
 
 @pytest.fixture
 def proxy(faulty, monkeypatch):

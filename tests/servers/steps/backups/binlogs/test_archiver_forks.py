@@ -26,6 +26,8 @@ from tests.help.mysql.group import ROOT, as_new, mysql_group
 from tests.help.waiting import eventually
 from tiphys.binlogs.status import history_lines, history_values
 
+pytestmark = pytest.mark.variation
+
 
 @pytest.fixture(scope="module")
 def source(tmp_path_factory):

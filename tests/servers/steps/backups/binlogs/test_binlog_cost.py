@@ -37,6 +37,8 @@ from tests.help.waiting import eventually
 from tiphys.binlogs.reading import ArchiveReader
 from tiphys.binlogs.window import Window
 
+pytestmark = pytest.mark.variation
+
 KEYRING = Keyring(Key(os.urandom(32)))
 ARCHIVED, DENIED = (403, "InvalidObjectState"), (403, "AccessDenied")
 LAST = 300

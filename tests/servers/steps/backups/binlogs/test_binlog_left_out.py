@@ -13,6 +13,8 @@ from tests.help.mysql.group import ROOT
 from tiphys.binlogs.summary import summarize
 from tiphys.local.mysql import packages
 
+pytestmark = pytest.mark.variation
+
 
 def tables(server):
     names = "SELECT CONCAT(table_schema, '.', table_name) FROM information_schema.tables"

@@ -192,6 +192,7 @@ def test_a_reader_survives_pruning_between_its_requests(shop, bucket, monkeypatc
     assert shop.archive.extent().first.number == 1001
 
 
+@pytest.mark.quick_cases("True")
 @pytest.mark.parametrize("dead", [False, True])
 def test_archive_stays_consistent_if_pruning_is_killed_after_any_deletion(shop, bucket, folder, monkeypatch, dead):
     if not dead:

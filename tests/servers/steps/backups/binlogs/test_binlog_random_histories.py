@@ -199,6 +199,7 @@ The checksum depends on the row format. The other attributes change if a referen
 """
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("seed", range(4))
 def test_random_history_matches_oracle_except_reported_tables(seed, server, copy, archive_bucket):
     check_history(seed, server, copy, archive_bucket)
@@ -215,6 +216,7 @@ def check_case(source, copy, before, mistake, after, exclude=()):
     return reported, recovered, read_state(source.primary.address, ROOT.user, ROOT.password)
 
 
+@pytest.mark.variation
 def test_table_that_only_the_oracle_cannot_drop_is_absent_as_at_the_source(source, copy):
     before = [
         "CREATE TABLE app.users (id INT PRIMARY KEY)",
@@ -238,6 +240,7 @@ def test_table_that_only_the_oracle_cannot_drop_is_absent_as_at_the_source(sourc
     assert recovered["rows", "app", "users"] == at_source["rows", "app", "kept"]
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "mistake", ["DROP TABLE IF EXISTS app.web_log, app.x", "RENAME TABLE app.web_log TO app.x_log"]
 )
@@ -251,6 +254,7 @@ def test_table_takes_an_excluded_name_that_only_the_oracle_still_uses(source, co
     assert ("tables", "app", "users") not in recovered.keys() | at_source.keys()
 
 
+@pytest.mark.variation
 def test_table_takes_the_name_of_a_reported_table_that_only_the_oracle_has(source, copy):
     before = ["CREATE TABLE app.users (id INT PRIMARY KEY)", "CREATE TABLE app.web_log (id INT PRIMARY KEY)"]
     source.commit(*before)
@@ -268,6 +272,7 @@ def test_table_takes_the_name_of_a_reported_table_that_only_the_oracle_has(sourc
     assert sql(source.primary, "SHOW TABLES IN app") == [("web_log",)]
 
 
+@pytest.mark.variation
 def test_child_follows_its_parent_through_a_rename_that_is_only_partly_possible(source, copy):
     before = [
         "CREATE TABLE app.users (id INT PRIMARY KEY)",
@@ -281,6 +286,7 @@ def test_child_follows_its_parent_through_a_rename_that_is_only_partly_possible(
     assert differences(at_source, recovered) == []
 
 
+@pytest.mark.quick_cases("users_log")
 @pytest.mark.parametrize("target", ["people", "users_log"])
 def test_table_is_reported_if_the_source_renames_another_table_of_its_name(source, copy, target):
     before = ["CREATE TABLE app.users (id INT PRIMARY KEY)", "CREATE TABLE app.swap (id INT PRIMARY KEY)"]
@@ -311,6 +317,7 @@ def test_cascade_from_a_parent_that_a_skipped_update_assigned_loses_no_row_silen
     assert recovered["rows", "app", "orders"]["count"] == 1
 
 
+@pytest.mark.variation
 def test_direct_delete_of_a_row_whose_parent_a_skipped_update_changed_is_no_conflict(source, copy):
     before = [
         "CREATE TABLE app.users (id INT PRIMARY KEY)",

@@ -40,6 +40,7 @@ def channels(server):
     return sql(server, "SELECT channel_name FROM mysql.slave_master_info")
 
 
+@pytest.mark.quick_cases("before_gtid")
 @pytest.mark.parametrize("way", ["until", "until_gtid", "before_gtid"])
 def test_recovery_uses_earlier_backup_and_stops_before_the_mistake(shop, copy, way):
     older = shop.back_up()
@@ -55,6 +56,7 @@ def test_recovery_uses_earlier_backup_and_stops_before_the_mistake(shop, copy, w
     assert not channels(copy)
 
 
+@pytest.mark.variation
 def test_conflict_with_skipped_transaction_is_resolved_by_advised_skip(shop, copy):
     shop.back_up()
     shop.commit(order(2))
@@ -85,6 +87,7 @@ def test_conflict_found_during_replay_is_reported_and_retry_resumes(shop, copy):
     assert orders(copy) == [1, 2, 3]
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("encrypted", [False, True])
 def test_tagged_compressed_and_large_transactions_are_recovered(shop, copy, monkeypatch, encrypted):
     monkeypatch.setenv("TIPHYS_BACKUP_KEY", base64.b64encode(os.urandom(32)).decode() if encrypted else "")
@@ -104,6 +107,7 @@ def test_tagged_compressed_and_large_transactions_are_recovered(shop, copy, monk
     assert shop.bucket.get(shop.archive.extent().last.file).startswith(zstandard.FRAME_HEADER) != encrypted
 
 
+@pytest.mark.variation
 def test_internal_schemas_and_accounts_and_excluded_tables_are_skipped(shop, copy):
     shop.commit("CREATE TABLE shop.web_log (id INT PRIMARY KEY)", "CREATE TABLE shop.weblog (id INT PRIMARY KEY)")
     shop.commit("CREATE SCHEMA tiphys", "CREATE USER mysql_innodb_cluster_1001, mysqlrouter")
@@ -140,6 +144,7 @@ def test_gap_blocks_only_recoveries_that_cross_it(shop, copy):
     assert orders(copy) == [1, 2, 3, 4, 5]
 
 
+@pytest.mark.variation
 def test_unsuitable_cluster_is_refused_and_left_unchanged(shop, copy):
     shop.back_up()
     shop.commit(order(2))

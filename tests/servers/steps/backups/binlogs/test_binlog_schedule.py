@@ -77,6 +77,7 @@ def schedule(kube, bucket, monkeypatch):
     return Schedule(kube, bucket)
 
 
+@pytest.mark.variation
 def test_one_archiver_runs_and_old_failed_runs_are_deleted(schedule):
     for _ in range(5):
         (run,) = schedule.tick()
@@ -168,6 +169,7 @@ def test_archiver_waits_until_the_operator_has_created_the_group(schedule, statu
     assert schedule.tick()
 
 
+@pytest.mark.variation
 def test_failing_backups_are_retried_with_backoff(schedule):
     schedule.begin_history(id="namesake", created=schedule.now - timedelta(days=1))
     assert len(schedule.tick()) == 1, "only the archiver starts, because that history belongs to an earlier cluster"
@@ -194,6 +196,7 @@ def test_s3_is_not_needed_to_start_archivers_or_to_do_nothing(schedule, monkeypa
     assert schedule.tick() == []
 
 
+@pytest.mark.variation
 def test_a_real_archive_needs_a_backup_at_first_and_after_a_gap(server, bucket):
     def status(**changes):
         backups = [replace(found, **changes) for found in finished_backups(bucket)]

@@ -36,6 +36,7 @@ def test_writes_after_a_skipped_drop_column_land_in_the_right_columns(source, co
     assert sql(copy, "TABLE app.people") == [(1, "555", "ann@", "Bern"), (2, None, "bob@", "Rome")]
 
 
+@pytest.mark.variation
 def test_skipped_drop_keeps_columns_of_all_types_across_later_updates(source, copy):
     values = {
         "TINYINT": "1",
@@ -94,6 +95,7 @@ def test_all_conflicts_are_refused_together_before_anything_is_loaded(source, co
     assert sql(copy, "SELECT id FROM app.people ORDER BY id") == [(1,), (3,)] and sql(copy, "TABLE app.fine") == [(1,)]
 
 
+@pytest.mark.quick_cases("False")
 @pytest.mark.parametrize("inserts_skipped", [False, True])
 def test_ids_reused_after_skipped_truncate_do_not_change_old_rows(source, copy, inserts_skipped):
     source.commit("CREATE TABLE app.tickets (id INT AUTO_INCREMENT PRIMARY KEY, title VARCHAR(9))")
@@ -111,6 +113,7 @@ def test_ids_reused_after_skipped_truncate_do_not_change_old_rows(source, copy, 
     assert sql(copy, "TABLE app.tickets") == [(1, "old 1"), (2, "old 2"), (3, "new 3")]
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("max_keys", [differences.MAX_KEYS, 0])
 def test_later_update_of_other_columns_does_not_apply_skipped_value(source, copy, monkeypatch, max_keys):
     monkeypatch.setattr(differences, "MAX_KEYS", max_keys)
@@ -125,6 +128,7 @@ def test_later_update_of_other_columns_does_not_apply_skipped_value(source, copy
     assert sql(copy, "TABLE app.people") == [(1, "555", "ann@", "Bern")]
 
 
+@pytest.mark.variation
 def test_duplicate_found_during_replay_is_reported_with_accept_missing(source, copy):
     source.commit(PEOPLE, ANN, "CREATE TABLE app.fine (id INT PRIMARY KEY)")
     source.back_up()
@@ -148,6 +152,7 @@ def test_deleting_parent_of_rows_kept_by_a_skip_is_refused(source, copy):
     assert sql(copy, "TABLE app.notes") == [(1, 1)]
 
 
+@pytest.mark.variation
 def test_deleting_parent_rows_after_skipped_drop_of_child_is_refused(source, copy):
     source.commit(PEOPLE, ANN, NOTES, "INSERT INTO app.notes VALUES (1, 1)")
     source.back_up()
@@ -157,6 +162,7 @@ def test_deleting_parent_rows_after_skipped_drop_of_child_is_refused(source, cop
         recover_into(copy, source, skip=mistake)
 
 
+@pytest.mark.variation
 def test_cascades_that_the_binary_log_does_not_record_are_followed(tmp_path, archive_bucket, copy, monkeypatch):
     """Before MySQL 9.6, the binary log omits foreign key cascades. `innodb_native_foreign_keys=ON` simulates this."""
     monkeypatch.setattr(mysql_group, "SETTINGS", mysql_group.SETTINGS + "loose_innodb_native_foreign_keys=ON\n")

@@ -53,6 +53,7 @@ def test_dry_run_changes_nothing_and_the_run_keeps_the_last_day(group):
     assert [names(server) for server in group] == [before[0][-2:], *before[1:]]
 
 
+@pytest.mark.variation
 def test_keep_zero_also_purges_the_current_file(group):
     run(group[0], "INSERT INTO purged.t VALUES ()")
     current = names(group[0])[-1]
@@ -61,6 +62,7 @@ def test_keep_zero_also_purges_the_current_file(group):
     assert current not in names(group[0]) and [len(names(server)) for server in group] == [1, 1, 1]
 
 
+@pytest.mark.variation
 def test_automatic_purge_keeps_the_last_day_and_accepts_nothing(group, kube, monkeypatch):
     mark_automatic(kube, "automatic", "purge-binlogs", "demo")
     monkeypatch.setenv("TIPHYS_WORKFLOW", "automatic")
@@ -84,6 +86,7 @@ def test_lagging_member_keeps_what_it_lacks(group):
         assert names(group[0])[0] == needed
 
 
+@pytest.mark.quick_cases("spec0-demo-3")
 @pytest.mark.parametrize(
     ("spec", "absent"),
     [({"instances": 4}, "demo-3"), ({"readReplicas": [{"name": "reports", "instances": 1}]}, "demo-reports-0")],
@@ -95,6 +98,7 @@ def test_absent_server_keeps_everything_until_that_is_accepted(group, kube, spec
     assert f"accepted: {absent}" in purge(accept="unreachable").plan and len(names(group[0])) == 1
 
 
+@pytest.mark.variation
 def test_approval_covers_more_files_but_not_another_ignored_reader(group, kube, monkeypatch):
     before = names(group[0])
     planned = ask_and_approve(kube, "demo", monkeypatch, lambda: purge(accept="unreachable"))
@@ -106,6 +110,7 @@ def test_approval_covers_more_files_but_not_another_ignored_reader(group, kube, 
         purge(accept="unreachable")
 
 
+@pytest.mark.variation
 def test_backup_lock_is_named_and_does_not_stop_other_members(group, monkeypatch):
     monkeypatch.setenv("TIPHYS_WORKFLOW", "backup-abc")
     before = names(group[1])
@@ -116,6 +121,7 @@ def test_backup_lock_is_named_and_does_not_stop_other_members(group, monkeypatch
     assert names(group[1]) == before and len(names(group[0])) == 1 and raised.value.outputs.freed_bytes
 
 
+@pytest.mark.variation
 def test_file_in_use_is_a_failure_although_the_server_only_warns(group):
     used = names(group[0])[-1]
     before = GtidSet.parse(run(group[0], "SELECT @@gtid_executed")[0][0])
@@ -149,6 +155,7 @@ def test_archive_keeps_what_it_lacks(group, kube, empty_bucket, monkeypatch):
     assert len(names(group[0])) == 1 and not archived.archive.extent().last.gaps
 
 
+@pytest.mark.variation
 def test_truncated_file_gives_the_same_plan_and_is_an_error_for_a_reader(group, kube):
     def first_member():
         return survey(kube, kube.cluster("demo"), ROOT).members[0]
@@ -166,6 +173,7 @@ def test_truncated_file_gives_the_same_plan_and_is_an_error_for_a_reader(group, 
     assert len(names(group[0])) == 1
 
 
+@pytest.mark.variation
 def test_cure_works_after_files_were_deleted_by_hand(group):
     for server, index in zip(group, (0, -2, -1), strict=True):
         (server.folder / "data" / names(server)[index]).unlink()

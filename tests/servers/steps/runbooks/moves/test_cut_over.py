@@ -16,7 +16,7 @@ from tests.help import PROJECT
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.moving_shop import imitate_rds, restart, sql
 from tests.help.runbooks.moves import can_write, compare, follow, interrupted, kill_after, migrate, switch
-from tests.help.soak import soak_but
+from tests.help.suite.selection import soak_but
 from tests.help.waiting import eventually
 
 STEP, ENDING = "steps.runbooks.cut_over.step", "steps.backups.migration.ending"
@@ -50,6 +50,7 @@ def assert_follows(sides):
     )
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("kill", soak_but([f"{BEFORE[2]} reap", f"{AFTER[0]} retry"], KILLS))
 def test_killed_step_goes_back_before_the_point_of_no_return_and_forward_after_it(sides, kill, monkeypatch):
     where, then = kill.split()
@@ -74,6 +75,7 @@ def test_killed_step_goes_back_before_the_point_of_no_return_and_forward_after_i
     sides.assert_clean()
 
 
+@pytest.mark.variation
 def test_failures_make_the_source_writable_again(sides, monkeypatch):
     for error in (Temporary, SystemExit, StepError):
         with interrupted(BEFORE[3], error):
@@ -94,6 +96,7 @@ def test_failures_make_the_source_writable_again(sides, monkeypatch):
         assert not can_write(sides.target)
 
 
+@pytest.mark.variation
 def test_source_that_restarts_stays_read_only_until_the_advice_reverts_the_cut_over(sides):
     kill_after(BEFORE[2], switch)
     cluster_lock.release(sides.kube, "demo", "killed")
@@ -105,6 +108,7 @@ def test_source_that_restarts_stays_read_only_until_the_advice_reverts_the_cut_o
     assert_follows(sides)
 
 
+@pytest.mark.quick_cases("DROP VIEW shop.total")
 @pytest.mark.parametrize(
     "change", ["UPDATE shop.fixed SET value = 0 WHERE id = 1", "TRUNCATE shop.fixed", "DROP VIEW shop.total"]
 )
@@ -147,12 +151,14 @@ def test_last_changes_arrive_without_a_second_comparison(sides, monkeypatch):
     assert can_write(sides.source)
 
 
+@pytest.mark.variation
 def test_table_that_ddl_changes_during_the_comparison_is_compared_again(sides, monkeypatch, capfd):
     swap = ["CREATE TABLE shop.new LIKE shop.fixed", "RENAME TABLE shop.fixed TO shop.old, shop.new TO shop.fixed"]
     after_first_call(monkeypatch, comparison, "compare_definitions", lambda: sql(sides.source, *swap))
     assert "2 rows in 5 tables" in compare().summary and "Reading the source again" in capfd.readouterr().err
 
 
+@pytest.mark.variation
 def test_replica_and_new_table_without_a_key_are_refused(sides):
     sql(sides.source, "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1'", "START REPLICA SQL_THREAD")
     with pytest.raises(Refused, match="the source is a replica"):
@@ -162,6 +168,7 @@ def test_replica_and_new_table_without_a_key_are_refused(sides):
         compare()
 
 
+@pytest.mark.variation
 def test_applier_is_not_started_on_a_server_that_has_stopped_being_the_primary(sides, monkeypatch):
     after_first_call(
         monkeypatch, comparison, "read_versions", lambda: sql(sides.target, "SET GLOBAL super_read_only = 1")
@@ -172,6 +179,7 @@ def test_applier_is_not_started_on_a_server_that_has_stopped_being_the_primary(s
     sql(sides.target, "SET GLOBAL read_only = 0")
 
 
+@pytest.mark.variation
 def test_lag_is_refused_and_a_stopped_applier_is_started(sides):
     with session(sides.target.address, 3306, ROOT) as client, pytest.raises(Refused, match="lag is too") as refused:
         query(client, "LOCK TABLES shop.fixed READ")
@@ -186,6 +194,7 @@ def test_lag_is_refused_and_a_stopped_applier_is_started(sides):
         assert_follows(sides)
 
 
+@pytest.mark.variation
 def test_lag_that_remains_after_the_comparison_is_refused(sides, monkeypatch):
     def block_applier():
         query(client, "LOCK TABLES shop.fixed READ")
@@ -197,6 +206,7 @@ def test_lag_that_remains_after_the_comparison_is_refused(sides, monkeypatch):
     assert_follows(sides)
 
 
+@pytest.mark.variation
 def test_source_that_a_person_makes_read_only_must_really_have_stopped(sides, monkeypatch):
     imitate_rds(sides.source)
     sql(sides.source, "GRANT CONNECTION_ADMIN ON *.* TO writer", "SET GLOBAL read_only = 1")

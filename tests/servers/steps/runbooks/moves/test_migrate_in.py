@@ -24,7 +24,7 @@ from steps.runbooks.migrate_in import preflight, step
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.moving_shop import open_shop, repeating, restart, source_server, sql
 from tests.help.runbooks.moves import call, can_write, compare, follow, kill_after, migrate, switch
-from tests.help.soak import soak_but
+from tests.help.suite.selection import soak_but
 from tests.help.waiting import eventually
 
 PHASES = [
@@ -42,6 +42,7 @@ def schemas(server):
     return [name for (name,) in sql(server, "SHOW DATABASES") if Schemas().schema(name)]
 
 
+@pytest.mark.variation
 def test_preflight_lists_all_obstacles_and_its_statements_remove_them(sides):
     sql(
         sides.source,
@@ -65,6 +66,7 @@ def test_preflight_lists_all_obstacles_and_its_statements_remove_them(sides):
     assert "equal the source" in follow(*advice.take_offered()).summary
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("variables", "obstacle"),
     [
@@ -117,6 +119,7 @@ def test_snapshot_needs_no_gap_as_long_as_a_round_trip(sides, monkeypatch):
             assert query(taken.readers[0], "SELECT COUNT(*) > 10 FROM shop.fixed") == [(1,)]
 
 
+@pytest.mark.variation
 def test_bad_input_is_explained(sides, monkeypatch):
     for parameters, error, text in [
         ({"source": "missing"}, BadParameters, "Secret missing does not exist"),
@@ -149,6 +152,7 @@ def test_bad_input_is_explained(sides, monkeypatch):
     assert not sides.move
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("gtids", [False, True])
 def test_position_of_a_snapshot_is_exact_under_concurrent_commits(sides, gtids, request):
     open_shop(sides.source, gtids=gtids)
@@ -171,6 +175,7 @@ def test_position_of_a_snapshot_is_exact_under_concurrent_commits(sides, gtids, 
         taken.unlock()
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("phase", soak_but(PHASES[2:3], PHASES))
 def test_killed_step_is_continued(sides, phase):
     with sides.ledger() as ledger:
@@ -183,6 +188,7 @@ def test_killed_step_is_continued(sides, phase):
     sides.assert_clean()
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("gtids", soak_but([True], [False, True]))
 def test_stopped_or_lost_channel_is_continued_only_at_a_proved_position(sides, gtids):
     open_shop(sides.source, gtids=gtids)
@@ -215,6 +221,7 @@ def test_schema_that_a_user_creates_after_a_failed_dump_is_not_dropped(sides):
     assert migrate(abandon=True) and schemas(sides.target) == ["shop"]
 
 
+@pytest.mark.variation
 def test_ddl_during_the_dump_repeats_it_and_is_applied_once(sides, monkeypatch):
     changes = ["ALTER TABLE shop.fixed ADD more INT", "DROP VIEW shop.total", "RENAME TABLE shop.fixed TO shop.renamed"]
     base_names = dump._base_names
@@ -224,6 +231,7 @@ def test_ddl_during_the_dump_repeats_it_and_is_applied_once(sides, monkeypatch):
     assert migrate().verdict == "following" and not changes and compare()
 
 
+@pytest.mark.variation
 def test_transaction_above_the_limit_is_applied_after_the_advised_setting(sides):
     migrate()
     sql(sides.target, "SET GLOBAL group_replication_transaction_size_limit = 50000")
@@ -235,6 +243,7 @@ def test_transaction_above_the_limit_is_applied_after_the_advised_setting(sides)
     assert follow(again) and "3 rows" in compare().summary
 
 
+@pytest.mark.variation
 def test_broken_channel_names_the_error_and_other_schemas_need_a_new_start(sides):
     migrate()
     sql(sides.source, "CREATE DATABASE new", "CREATE TABLE new.keyless (n INT)", "INSERT INTO new.keyless VALUES (1)")
@@ -247,6 +256,7 @@ def test_broken_channel_names_the_error_and_other_schemas_need_a_new_start(sides
     assert schemas(sides.target) == ["shop"] and compare()
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "selection", [{"include": "`shop`, t_*"}, {"exclude": "tx?,*er"}, {"include": "*", "exclude": "tx?,*er"}]
 )
@@ -278,6 +288,7 @@ def test_selected_schemas_are_followed_even_if_they_are_new(sides, selection):
     assert schemas(sides.target) == ["shop", "t_1", "t_2"] and sql(sides.target, "TABLE t_2.t") == [(1,)]
 
 
+@pytest.mark.variation
 def test_accounts_arrive_with_their_changes_and_own_accounts_stay(sides):
     own, odd = Credentials("own", "of-the-target"), Credentials("o'd`d% é", "odd")
     name = "`o'd``d% é`"
@@ -315,6 +326,7 @@ def test_accounts_arrive_with_their_changes_and_own_accounts_stay(sides):
     )
 
 
+@pytest.mark.variation
 def test_copy_without_following_and_abandoned_moves_leave_nothing_behind(sides, bucket):
     kill_after(PHASES[2], migrate)
     assert sql(sides.target, "SELECT @@binlog_transaction_dependency_history_size")[0][0] < 30_000
@@ -332,6 +344,7 @@ def test_copy_without_following_and_abandoned_moves_leave_nothing_behind(sides, 
     sides.assert_clean()
 
 
+@pytest.mark.variation
 def test_runbooks_that_would_disturb_the_move_refuse(sides):
     migrate()
     for runbook, parameters in {
@@ -351,6 +364,7 @@ def test_runbooks_that_would_disturb_the_move_refuse(sides):
     assert follow(resume).verdict == "following"
 
 
+@pytest.mark.variation
 def test_certificate_and_name_are_verified_by_the_step_and_by_the_channel(sides, tmp_path, monkeypatch, request):
     def execute(_kube, _pod, _container, command, stdin="", **_):
         done = subprocess.run(command, input=stdin, capture_output=True, text=True)
@@ -378,6 +392,7 @@ def test_certificate_and_name_are_verified_by_the_step_and_by_the_channel(sides,
     eventually(lambda: "cannot connect (error 2026)" in sides.finding().seen, "the channel to reject it")
 
 
+@pytest.mark.variation
 def test_source_without_tls_is_copied_and_followed(sides, request):
     request.addfinalizer(lambda: restart(sides.source))
     sql(sides.source, "SET GLOBAL tls_version = ''", "ALTER INSTANCE RELOAD TLS NO ROLLBACK ON ERROR")

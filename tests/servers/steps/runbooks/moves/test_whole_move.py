@@ -11,10 +11,10 @@ from steps.core.errors import Refused
 from steps.runbooks.repair_cluster.step import repair_cluster
 from tests.help.mysql.moving_shop import MOVER, heartbeat, imitate_rds, open_shop, repeating, restart, sql
 from tests.help.runbooks.moves import both_sides, call, can_write, compare, follow, migrate, switch
-from tests.help.soak import soak_but
+from tests.help.suite.selection import soak_but
 from tests.help.waiting import eventually
 
-pytestmark = [pytest.mark.both_versions, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.variation, pytest.mark.both_versions, pytest.mark.timeout(900)]
 SOURCES = ["-anonymous", "-gtids", "8.0.21-anonymous", "8.0.33-anonymous", "8.4.2-gtids", "8.4.2-rds"]
 NUMBERS = itertools.count()
 EVENTS = "SELECT event_name FROM information_schema.events WHERE status = 'ENABLED' ORDER BY 1"

@@ -153,6 +153,7 @@ def preflight(shop, monkeypatch):
     return run
 
 
+@pytest.mark.variation
 def test_preflight_holds_the_backup_unless_it_is_a_dry_run(shop, preflight):
     (mistake,) = shop.commit("DELETE FROM app.orders")
     for dry_run, readers in ((True, []), (False, ["run"])):
@@ -180,6 +181,7 @@ def approve(shop, preflight, monkeypatch, tmp_path):
     return run
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("mistake", "later", "named"),
     [
@@ -196,6 +198,7 @@ def test_approval_does_not_cover_a_new_loss(shop, approve, tmp_path, mistake, la
     assert (tmp_path / UNCHANGED).read_text() == "true"
 
 
+@pytest.mark.variation
 def test_approval_covers_more_rows(shop, approve):
     recover = approve("DELETE FROM app.orders")
     shop.commit("INSERT INTO app.orders VALUES (3, 2, 'c')")
@@ -208,6 +211,7 @@ def test_approval_for_a_physical_backup_covers_the_patterns():
     assert approval_scope(None, request, replace=True) == ["swap in app.o* as of noon"]
 
 
+@pytest.mark.variation
 def test_side_schema_has_the_rows_and_does_not_affect_live_tables(shop, copy):
     shop.commit("CREATE USER clerk", "GRANT SELECT (id) ON app.audit TO clerk", "CREATE VIEW app.v AS TABLE app.audit")
     shop.commit("INSERT INTO app.orders VALUES (3, 2, 'c')")
@@ -230,6 +234,7 @@ def test_side_schema_has_the_rows_and_does_not_affect_live_tables(shop, copy):
     shop.commit(statement(done.summary, "drop when done"))
 
 
+@pytest.mark.variation
 def test_unknown_tables_and_conflicts_are_refused_by_the_plan(shop):
     mistake = shop.commit("DELETE FROM app.items")
     shop.commit("INSERT INTO app.items VALUES (1, 2)", "CREATE VIEW app.v AS SELECT 1", "DROP TABLE app.audit")
@@ -246,6 +251,7 @@ def test_unknown_tables_and_conflicts_are_refused_by_the_plan(shop):
     assert [name.table for name in planned(shop, "app.c*", skip=mistake)[0].tables] == ["customers"]
 
 
+@pytest.mark.variation
 def test_names_that_a_renamed_table_still_uses_are_refused_by_the_plan(shop):
     shop.commit("DROP TRIGGER app.noted", "CREATE TRIGGER app.Newer AFTER DELETE ON app.orders FOR EACH ROW DO 0")
     shop.commit("CREATE TRIGGER app.noted AFTER DELETE ON app.audit FOR EACH ROW DO 0")
@@ -448,6 +454,7 @@ def test_non_ascii_table_returns_and_a_wildcard_does_not_replace_its_neighbor(sh
     assert sql(shop.primary, "TABLE app.`用户`") == [(1,), (2,)]
 
 
+@pytest.mark.variation
 def test_skip_is_refused_if_another_table_takes_the_name(shop, copy):
     fill = ("CREATE TABLE app.new LIKE app.{0}", "INSERT INTO app.new TABLE app.{0}")
     swap = ("RENAME TABLE app.{0} TO app.old, app.new TO app.{0}", "DROP TABLE app.old")
@@ -478,6 +485,7 @@ def test_skip_is_refused_if_another_table_takes_the_name(shop, copy):
         recover_into(copy, shop, skip=skip)
 
 
+@pytest.mark.variation
 def test_plan_names_the_later_changes_to_the_definition(shop, preflight):
     (mistake,) = shop.commit("DELETE FROM app.items")
     shop.commit("CREATE TABLE app.new LIKE app.audit", "ALTER TABLE app.new ADD c INT")

@@ -52,6 +52,7 @@ def newer_backup(shop):
     return shop.back_up()
 
 
+@pytest.mark.variation
 def test_approved_plan_runs_although_rows_were_added_and_an_object_was_dropped(shop, approve):
     plan = approve(restore, *REPLACE)
     assert f"Restore {shop.first} into {shop.name}.\nReplace: event `app`.`e`, table `app`.`t`" in plan
@@ -61,12 +62,14 @@ def test_approved_plan_runs_although_rows_were_added_and_an_object_was_dropped(s
     assert rows(shop) == [(1,), (2,)]
 
 
+@pytest.mark.variation
 def test_newer_backup_is_refused(shop, approve):
     approve(restore, *REPLACE)
     newer = newer_backup(shop)
     assert newer in refused(restore, shop, *REPLACE)
 
 
+@pytest.mark.quick_cases("CREATE TABLE app.t (id INT PRIMARY KEY)-replace table `app`.`t`")
 @pytest.mark.parametrize(
     ("change", "phrase"),
     [
@@ -82,6 +85,7 @@ def test_other_objects_are_refused(shop, approve, change, phrase):
     assert phrase in refused(restore, shop, *REPLACE)
 
 
+@pytest.mark.variation
 def test_approval_to_finish_a_restore_does_not_cover_a_new_one(shop, approve):
     stop(shop, AFTER_SWAP, "replace=true")
     assert "Resume the unfinished restore" in approve(restore, *REPLACE)
@@ -89,6 +93,7 @@ def test_approval_to_finish_a_restore_does_not_cover_a_new_one(shop, approve):
     assert "replace table `app`.`t`" in refused(restore, shop, *REPLACE)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("statement", [LOAD, SWAP, AFTER_SWAP])
 @pytest.mark.parametrize("begun_earlier", [False, True])
 def test_retry_of_an_approved_run_finishes(shop, approve, statement, begun_earlier):
@@ -102,6 +107,7 @@ def test_retry_of_an_approved_run_finishes(shop, approve, statement, begun_earli
     assert rows(shop) == [(1,), (2,)]
 
 
+@pytest.mark.variation
 def test_retry_after_the_end_does_not_restore_again(shop, approve):
     shop.commit("DROP SCHEMA app")
     approve(restore, "backup=latest")
@@ -111,6 +117,7 @@ def test_retry_after_the_end_does_not_restore_again(shop, approve):
     assert rows(shop) == [(1,), (2,), (3,)]
 
 
+@pytest.mark.variation
 def test_abandon_covers_only_the_restore_that_was_shown(shop, approve):
     abandon = ("backup=latest", "abandon=true")
     stop(shop, LOAD, "replace=true")
@@ -121,12 +128,14 @@ def test_abandon_covers_only_the_restore_that_was_shown(shop, approve):
     assert "keep the incomplete data" in refused(restore, shop, *abandon)
 
 
+@pytest.mark.variation
 def test_approved_abandon_runs(shop, approve):
     stop(shop, LOAD, "replace=true")
     approve(restore, "backup=latest", "abandon=true")
     assert "was abandoned" in step(restore, shop, "backup=latest", "abandon=true").plan
 
 
+@pytest.mark.variation
 def test_approved_recovery_may_replay_more_transactions(shop, approve, monkeypatch):
     plans = []
     for row in (3, 4):
@@ -146,6 +155,7 @@ def test_approved_recovery_may_replay_more_transactions(shop, approve, monkeypat
     step(restore, shop, "backup=latest", "abandon=true")  # Revert the recovery's settings on the shared server.
 
 
+@pytest.mark.variation
 def test_find_backup_reserves_only_the_approved_backup(shop, approve):
     shop.commit("DROP SCHEMA app")
     assert f"Restore {shop.first} into {shop.name}.\nCreate: event" in approve(find_backup, "backup=latest")
@@ -155,6 +165,7 @@ def test_find_backup_reserves_only_the_approved_backup(shop, approve):
     assert newer in refused(find_backup, shop, "backup=latest")
 
 
+@pytest.mark.variation
 def test_cluster_without_a_primary_asks_but_may_replace_nothing(shop, approve):
     with pytest.MonkeyPatch.context() as outage:
         outage.setattr("steps.runbooks.restore.request.current_primary", lambda *_: None)

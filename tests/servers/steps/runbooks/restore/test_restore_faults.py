@@ -43,6 +43,7 @@ def restore(source: FolderSource | None = None, **options: Any) -> RestoreOutput
     return restore_from(source or FolderSource(SAMPLE_DUMP), Target(MEMBER, ROOT), **options)
 
 
+@pytest.mark.quick_cases("steps.backups.loading.indexes-1-indexes", "steps.backups.loading.objects-25-objects")
 @pytest.mark.parametrize(
     ("module", "after", "expected"),
     [
@@ -79,6 +80,7 @@ def test_unfinished_table_restore_blocks_only_overlapping_restores(connection: A
     assert dict(found) == {name: SUMS[name] for name in ("shop.orders", "shop.code")}
 
 
+@pytest.mark.variation
 def test_new_cluster_adopts_backup_gtids_across_a_kill(connection: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
         left = [1]
@@ -121,6 +123,7 @@ def test_cluster_with_other_schemas_is_not_treated_as_new(connection: Any) -> No
     query(connection, "DROP SCHEMA beside")
 
 
+@pytest.mark.variation
 def test_empty_check_refuses_used_cluster_but_allows_interrupted_restore(connection: Any) -> None:
     """With `create=true`, a cluster that has data must be refused before any servers or Routers are added."""
     plan = read_plan(FolderSource(SAMPLE_DUMP), [])
@@ -144,6 +147,7 @@ def test_wrong_password_is_reported_as_permanent_error(connection: Any) -> None:
     assert not query(connection, "SHOW DATABASES LIKE 'shop'")
 
 
+@pytest.mark.variation
 def test_server_crash_is_temporary_and_restore_resumes(server: Server, connection: Any) -> None:
     class Killing(FolderSource):
         def open(self, name: str) -> Any:
@@ -227,6 +231,7 @@ def small(tmp_path: Path) -> Iterator[Server]:
         server.kill()
 
 
+@pytest.mark.variation
 def test_full_disk_is_reported_and_restore_resumes_after_space_is_freed(small: Server) -> None:
     # Fill the disk with a separate file. The tables have no BLOBs, because InnoDB aborts if a BLOB does not fit.
     assert small.process is not None

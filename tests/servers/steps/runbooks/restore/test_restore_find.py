@@ -59,6 +59,7 @@ def found(bucket, monkeypatch):
     return look
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("of", "version"),
     [
@@ -86,6 +87,7 @@ def test_existing_cluster_keeps_its_version(found):
     assert found("9.7.4", cluster="there").version == "9.7.4", "deploy-cluster checks the requested version"
 
 
+@pytest.mark.variation
 def test_large_backup_uses_one_server_unless_servers_or_volumes_exist(found, monkeypatch):
     assert (found().servers, found(clone="always").servers) == (3, 1)
     monkeypatch.setattr(cloning, "MIN_BYTES", 10)

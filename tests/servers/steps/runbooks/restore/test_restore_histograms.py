@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from steps.backups.binlogs.replay.channel import executed
 from steps.backups.dump_format.histograms import read_histograms
 from steps.backups.dump_format.layout import Histogram, backup_prefix
@@ -15,6 +17,8 @@ from steps.clients.mysql.connection import query, session
 from steps.cluster.topology import majority_topology, read_views
 from steps.runbooks.backup.step import back_up
 from tests.help.mysql.group import ROOT
+
+pytestmark = pytest.mark.variation
 
 
 def test_histograms_come_from_the_primary_and_restore_warns_about_secondaries(group, bucket, capsys) -> None:

@@ -58,6 +58,7 @@ def connection(server: Server) -> Iterator[Any]:
         yield opened
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("case", TABLES)
 def test_adding_deferred_indexes_restores_the_original_definition(connection: Any, case: str) -> None:
     sql, expected = TABLES[case]
@@ -107,6 +108,7 @@ def indexes(connection: Any) -> set[tuple[str, str]]:
 DEFERRED = {("customer", "name"), ("code", "v")}
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("after", [1, 2])
 def test_restore_killed_between_indexes_records_its_phase_and_resumes(
     connection: Any, dump: Path, monkeypatch: pytest.MonkeyPatch, after: int
@@ -124,6 +126,7 @@ def test_restore_killed_between_indexes_records_its_phase_and_resumes(
     assert found == SUMS
 
 
+@pytest.mark.variation
 def test_indexes_of_a_very_large_table_are_not_sorted_afterwards(connection, dump, monkeypatch, capsys):
     monkeypatch.setattr(load_indexes, "MAX_BYTES", 0)
     restore(dump)

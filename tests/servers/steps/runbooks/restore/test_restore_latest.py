@@ -99,6 +99,7 @@ def test_recovery_uses_partial_backup_if_no_recent_one_is_complete(bucket, capsy
     assert line["left_out"] == f"exclude={SESSIONS}" and complete in line["next"]
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("gap", [17, None], ids=["gap", "missing-file"])
 def test_recovery_uses_partial_backup_if_complete_one_cannot_reach_target(bucket, capsys, gap):
     shop = Shop(bucket, first=16, gap=gap)
@@ -121,6 +122,7 @@ def test_plain_restore_prefers_complete_backup_only_with_same_gtids(bucket, caps
     assert [line["backup"] for line in logged(capsys, "backup-partial")] == [table, partial, newer]
 
 
+@pytest.mark.variation
 def test_until_latest_is_refused_for_recreated_cluster_without_backup(bucket):
     old = Shop(bucket, first=15, last=17).back_up(15)
     advice = f"create a backup.*until={iso(day(17))}"

@@ -126,6 +126,7 @@ def assert_nothing_created(kube):
     assert (kube.find("innodbclusters", "copy"), kube.find("secrets", "copy-root")) == (None, None)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("encrypted", [False, True])
 def test_copy_reproduces_a_source_that_is_gone(kube, back_up, encrypted):
     source = chart_cluster(PRODUCTION)
@@ -142,6 +143,7 @@ def test_copy_reproduces_a_source_that_is_gone(kube, back_up, encrypted):
     assert deploy(kube, backup=backup)["metadata"]["uid"] == copy["metadata"]["uid"]
 
 
+@pytest.mark.variation
 def test_parameters_that_differ_from_their_defaults_win_over_a_live_cluster(kube, back_up):
     back_up(None)
     kube.create("innodbclusters", chart_cluster())
@@ -217,6 +219,7 @@ def test_like_is_refused_for_an_existing_cluster_and_without_create(kube, back_u
         run(restore, like="backup")
 
 
+@pytest.mark.variation
 def test_privileged_spec_is_accepted_only_from_an_encrypted_backup(kube, back_up):
     add_dependencies(kube)
     back_up(chart_cluster(podSpec=PRIVILEGED))

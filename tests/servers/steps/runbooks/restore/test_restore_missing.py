@@ -76,6 +76,7 @@ def grants(connection: Any, user: str) -> list[str]:
     return [str(row[0]) for row in query(connection, f"SHOW GRANTS FOR {user}")]
 
 
+@pytest.mark.variation
 def test_grants_on_objects_missing_from_backup_are_skipped(connection: Any, bucket: Bucket) -> None:
     source = backed_up(
         connection,
@@ -103,6 +104,7 @@ def test_grants_on_objects_missing_from_backup_are_skipped(connection: Any, buck
     ]
 
 
+@pytest.mark.variation
 def test_partial_revokes_are_restored(connection: Any, bucket: Bucket) -> None:
     source = backed_up(
         connection,
@@ -146,6 +148,7 @@ def test_account_is_omitted_if_its_partial_revoke_cannot_be_restored(
     assert query(connection, "SELECT user FROM mysql.user WHERE user IN ('support', 'app')") == [("app",)]
 
 
+@pytest.mark.variation
 def test_tables_created_with_lenient_settings_are_restored(connection: Any, bucket: Bucket) -> None:
     columns = ", ".join(f"c{number:03} VARCHAR(60)" for number in range(200))
     statements = (
@@ -164,6 +167,7 @@ def test_tables_created_with_lenient_settings_are_restored(connection: Any, buck
     assert query(connection, referenced) == [("price",)]
 
 
+@pytest.mark.variation
 def test_warnings_from_generated_columns_do_not_fail_the_load(connection: Any, bucket: Bucket) -> None:
     """An indexed virtual column casts text to a number, which causes warnings for rows that predate the column."""
     statements = (
@@ -217,6 +221,7 @@ def test_restoring_table_with_trigger_keeps_schema_collation(connection: Any, bu
     assert "utf8mb4_bin" in query(connection, "SHOW CREATE SCHEMA shop")[0][1]
 
 
+@pytest.mark.variation
 def test_keyless_tables_are_restored_if_empty_or_with_invisible_key(connection: Any, bucket: Bucket) -> None:
     statements = (
         "CREATE SCHEMA lib",
@@ -250,6 +255,7 @@ def test_tables_are_restored_without_their_tablespaces(connection: Any, bucket: 
     assert "COMMENT='TABLESPACE `fast`'" in query(connection, "SHOW CREATE TABLE shop.t")[0][1]
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "body",
     [
@@ -320,6 +326,7 @@ def test_incomplete_restore_replaces_nothing_unless_accepted(connection: Any, bu
     assert query(connection, f"SELECT id FROM {quoted(done.aside)}.orders") == [(5,)]
 
 
+@pytest.mark.variation
 def test_histograms_are_restored(
     connection: Any, bucket: Bucket, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -341,6 +348,7 @@ def test_histograms_are_restored(
     assert read_histograms(connection) == {("s", "t"): expected[:3]}
 
 
+@pytest.mark.variation
 def test_stored_column_is_computed_in_the_original_time_zone(connection: Any, bucket: Bucket, tmp_path: Path) -> None:
     days = "SELECT id, CAST(day AS CHAR), CAST(at AS CHAR) FROM sales.sale ORDER BY id"
     statements = (
@@ -392,6 +400,7 @@ def edited(source: S3Source, folder: Path, file: str, old: str, new: str) -> Fol
     return FolderSource(folder)
 
 
+@pytest.mark.variation
 def test_log_and_error_omit_the_values_of_rejected_rows(
     connection: Any, bucket: Bucket, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -60,6 +60,7 @@ def replace(source, only=()):
     return restore_from(source, Target(ADDRESS, ROOT), name="b", only=list(only), replace=True, parallel=1)
 
 
+@pytest.mark.quick_cases("ADD CONSTRAINT `invoices_ibfk_1`")
 @pytest.mark.parametrize("killed_at", ["", "DROP FOREIGN KEY", "ADD CONSTRAINT `invoices_ibfk_1`"])
 def test_objects_outside_include_stay_in_place(db, bucket, capsys, killed_at):
     source = backup(bucket, include=("crm.prices",))
@@ -87,6 +88,7 @@ def test_excluded_objects_stay_and_other_new_objects_are_removed(db, bucket):
     assert not query(db, "SHOW EVENTS")
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("changes", "message"),
     [
@@ -112,6 +114,7 @@ def test_kept_foreign_key_without_a_parent_in_the_backup_is_refused(db, bucket, 
     assert definitions(db, "crm") == before and not leftovers(db)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("killed_at", ["", "^DROP TRIGGER `shop`.`tiphys_.*_trigger_"])
 def test_filters_of_a_shell_dump_are_honored(db, tmp_path, killed_at):
     folder = Path(shutil.copytree(SAMPLE_DUMP, tmp_path / "dump"))

@@ -28,7 +28,7 @@ from tests.help.killing import Killed
 from tests.help.mysql.features import has_feature, if_feature, require_feature
 from tests.help.mysql.group import MEMBER, ROOT, Server
 from tests.help.runbooks.replace import die_at
-from tests.help.soak import soak_but
+from tests.help.suite.selection import soak_but
 
 CODE, ORDERS, CUSTOMER = ("shop", "code"), ("shop", "orders"), ("shop", "customer")
 
@@ -163,6 +163,7 @@ def test_replacing_a_schema_keeps_old_tables_in_another_schema(connection: Any) 
     assert sums(connection) == SUMS, "nothing refers to the old tables"
 
 
+@pytest.mark.variation
 def test_foreign_keys_of_replaced_table_do_not_restrict_live_tables(connection: Any) -> None:
     restore_and_modify(connection)
     query(connection, "ALTER TABLE shop.extra DROP FOREIGN KEY extra_ibfk_1")
@@ -173,6 +174,7 @@ def test_foreign_keys_of_replaced_table_do_not_restrict_live_tables(connection: 
     assert query(connection, f"SELECT COUNT(*) > 0 FROM {old_schema(connection)}.orders") == [(1,)]
 
 
+@pytest.mark.variation
 def test_replacing_a_referenced_table_is_refused(connection: Any) -> None:
     before = restore_and_modify(connection)
     with pytest.raises(Refused, match=r"Foreign keys of shop.extra, shop.orders refer"):
@@ -186,6 +188,7 @@ def damaged(dump: Path) -> Path:
     return dump
 
 
+@pytest.mark.quick_cases("tables")
 @pytest.mark.parametrize("options", [{"only": ["shop"]}, {"tables": [ORDERS, CODE]}], ids=["schema", "tables"])
 def test_a_restore_that_fails_changes_nothing(connection: Any, dump: Path, options: dict[str, Any]) -> None:
     before = restore_and_modify(connection)
@@ -215,6 +218,7 @@ def test_rollback_keeps_rows_written_by_clients(connection: Any, dump: Path, mon
     assert query(connection, f"SELECT COUNT(*) > 0 FROM {old_schema(connection)}.customer") == [(1,)]
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("after", soak_but([5], range(1, 10)))
 def test_restore_killed_while_moving_old_tables_resumes(
     connection: Any, monkeypatch: pytest.MonkeyPatch, after: int
@@ -237,6 +241,7 @@ def test_restore_killed_while_moving_old_tables_resumes(
     }
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("after", soak_but([9], range(1, 30)))
 def test_restore_killed_during_rollback_resumes_the_rollback(
     connection: Any, dump: Path, monkeypatch: pytest.MonkeyPatch, after: int
@@ -273,6 +278,7 @@ LONG = "orders_that_a_framework_has_named_customer_id_c564eba6_fk_id"
 """A long foreign key name, like those that frameworks generate."""
 
 
+@pytest.mark.variation
 def test_table_with_long_foreign_key_name_can_be_replaced(connection: Any) -> None:
     restore_and_modify(connection)
     query(connection, "ALTER TABLE shop.extra DROP FOREIGN KEY extra_ibfk_1")
@@ -299,6 +305,7 @@ def test_long_schema_names_with_common_prefix_get_distinct_names(connection: Any
     assert all("__before_00000000" in name for name in new_names)
 
 
+@pytest.mark.variation
 def test_failure_before_moving_old_tables_recreates_dropped_objects(connection: Any) -> None:
     before = restore_and_modify(connection)
     begin_legacy_restore(connection)
@@ -311,6 +318,7 @@ def test_failure_before_moving_old_tables_recreates_dropped_objects(connection: 
     assert not [name for name in names(connection, "SHOW DATABASES") if "__before_" in name]
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("fails", [False, True])
 def test_routine_grants_survive_a_replace(connection: Any, dump: Path, fails: bool) -> None:
     restore_and_modify(connection)
@@ -329,6 +337,7 @@ def test_routine_grants_survive_a_replace(connection: Any, dump: Path, fails: bo
         query(connection, "DROP USER 'run''ner'@'10.%'")
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("fails", [False, True])
 def test_library_grants_survive_a_replace(connection: Any, dump: Path, fails: bool) -> None:
     require_feature("libraries")

@@ -71,6 +71,7 @@ def test_mysql_shell_dump_is_restored_exactly(connection: Any) -> None:
     )
 
 
+@pytest.mark.variation
 def test_libraries_and_their_callers_are_restored(connection: Any, dump: Path) -> None:
     require_feature("libraries")
     restore(with_library(dump))
@@ -103,6 +104,7 @@ GLOBAL_LIMITS = {
 """Very strict global limits that apply to all client sessions."""
 
 
+@pytest.mark.variation
 def test_global_client_limits_do_not_stop_a_restore(connection: Any) -> None:
     for name, value in GLOBAL_LIMITS.items():
         query(connection, f"SET GLOBAL {name} = {value}")
@@ -122,6 +124,7 @@ def test_existing_schema_is_not_overwritten(connection: Any) -> None:
     assert not query(connection, "SELECT 1 FROM mysql.user WHERE user='shopper'")
 
 
+@pytest.mark.variation
 def test_finished_run_is_idempotent_and_another_run_is_refused(connection: Any) -> None:
     first = restore(SAMPLE_DUMP, workflow="restore-1")
     assert restore(SAMPLE_DUMP, workflow="restore-1") == first
@@ -136,6 +139,7 @@ def test_finished_run_is_idempotent_and_another_run_is_refused(connection: Any) 
     assert query(connection, "SELECT COUNT(*) > 0 FROM shop.orders") == [(1,)]
 
 
+@pytest.mark.variation
 def test_local_infile_left_by_killed_restore_is_reset_by_a_new_one(connection: Any) -> None:
     restore(SAMPLE_DUMP)
     query(connection, "SET GLOBAL local_infile = ON")
@@ -280,6 +284,7 @@ def test_corruption_after_committed_rows_marks_restore_as_damaged(
     assert sums(connection) == SUMS and phase(connection) == "done"
 
 
+@pytest.mark.variation
 def test_unfinished_restore_blocks_restore_of_a_different_dump(connection: Any, dump: Path) -> None:
     with pytest.raises(Killed):
         restore_from(BreakingSource(SAMPLE_DUMP, 1), Target(MEMBER, ROOT), name="vector", only=[])
@@ -290,6 +295,7 @@ def test_unfinished_restore_blocks_restore_of_a_different_dump(connection: Any, 
     assert sums(connection) == SUMS
 
 
+@pytest.mark.variation
 def test_transactions_above_the_group_limit_are_split(
     connection: Any, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
@@ -340,6 +346,7 @@ ENUMS = (
 )
 
 
+@pytest.mark.variation
 def test_enum_error_value_is_restored(connection: Any, dump: Path) -> None:
     rows = "".join(
         f"{n}\t{('', '0', chr(92) + 'N')[n % 3]}\t{'x' * (n % 2)}\t{('€', '')[n % 2]}\n" for n in range(3000)
@@ -351,6 +358,7 @@ def test_enum_error_value_is_restored(connection: Any, dump: Path) -> None:
     assert query(connection, found) == [(e, f, g, 500) for e, f, g in expected]
 
 
+@pytest.mark.quick_cases("2\\tb\\tx\\t\\n")
 @pytest.mark.parametrize("wrong", ["2\tb\tx\t\n", "2\t\tx\tB!\n", "2\t\ty\t\n", "x\t\tx\t\n"])
 def test_invalid_value_is_detected_among_enum_error_values(connection: Any, dump: Path, wrong: str) -> None:
     rows = "".join(f"{n}\t\tx\t\n" for n in range(3, 2003)) + wrong
@@ -405,6 +413,7 @@ restore_from(FolderSource(Path(folder)), load_rows.Target(address, Credentials(u
 """
 
 
+@pytest.mark.variation
 def test_killed_process_leaves_only_complete_batches(connection: Any) -> None:
     command = [sys.executable, "-c", SLOW, MEMBER, ROOT.user, ROOT.password, str(SAMPLE_DUMP)]
     done = "SELECT COALESCE(SUM(loaded_rows), 0) FROM tiphys.restore_chunks"

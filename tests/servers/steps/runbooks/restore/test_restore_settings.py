@@ -82,6 +82,7 @@ def assert_same(one, other, *statements):
         assert sql(one, statement) == sql(other, statement)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("recorded", [True, False])
 def test_settings_changed_after_the_backup_do_not_stop_the_replay(bank, source, copy, monkeypatch, recorded):
     if not recorded:
@@ -98,6 +99,7 @@ def test_settings_changed_after_the_backup_do_not_stop_the_replay(bank, source, 
     assert persisted(copy) == {"partial_revokes": "ON"}
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("when", ["before the backup", "after the backup", "never"])
 def test_replayed_statements_give_the_same_privileges_as_on_source(bank, source, copy, monkeypatch, when):
     switch = "SET GLOBAL partial_revokes = ON, GLOBAL automatic_sp_privileges = OFF"
@@ -119,6 +121,7 @@ def test_replayed_statements_give_the_same_privileges_as_on_source(bank, source,
     assert_same(source, copy, "SHOW GRANTS FOR clerk", "SHOW GRANTS FOR author", "SELECT @@partial_revokes")
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("switch", "source_runs", "uncertain"),
     [
@@ -157,6 +160,7 @@ def test_accounts_are_reported_if_a_setting_is_not_confirmed(bank, copy, monkeyp
     assert ", ".join(wrong) == uncertain
 
 
+@pytest.mark.variation
 def test_failed_replay_resets_relaxed_settings_and_keeps_scheduler_off(bank, copy):
     bank.back_up()
     bank.commit("CREATE USER clerk")
@@ -171,6 +175,7 @@ def test_failed_replay_resets_relaxed_settings_and_keeps_scheduler_off(bank, cop
     assert persisted(copy) == {"replica_parallel_workers": "3"}
 
 
+@pytest.mark.variation
 def test_an_empty_cluster_adopts_the_settings_and_one_in_use_keeps_its_own(bank, source, copy, capsys):
     bank.commit("SET GLOBAL div_precision_increment = 9, GLOBAL innodb_default_row_format = compact")
     bank.commit("SET GLOBAL log_bin_trust_function_creators = ON", FUNCTION)
@@ -186,6 +191,7 @@ def test_an_empty_cluster_adopts_the_settings_and_one_in_use_keeps_its_own(bank,
     assert not persisted(copy) and "settings-differ" in capsys.readouterr().err
 
 
+@pytest.mark.variation
 def test_plugins_and_components_that_statements_need_are_installed(bank, source, copy):
     needed, idle = "'file://component_audit_api_message_emit'", "'file://component_log_sink_json'"
     plugins = {"mysql_no_login": "mysql_no_login.so", "simple_parser": "mypluglib.so", "rewriter": "rewriter.so"}
@@ -209,6 +215,7 @@ def test_plugins_and_components_that_statements_need_are_installed(bank, source,
                     sql(server, f"UNINSTALL {name}")
 
 
+@pytest.mark.variation
 def test_different_lower_case_table_names_is_refused_before_any_change(bank, copy, monkeypatch):
     folding = SourceSettings({"lower_case_table_names": "1", "div_precision_increment": "9"})
     for module in (dump, step):
@@ -221,6 +228,7 @@ def test_different_lower_case_table_names_is_refused_before_any_change(bank, cop
     assert restore(files, copy, only=["bank"]).rows == 1
 
 
+@pytest.mark.variation
 def test_prepared_xa_transactions_are_reported_with_statements_to_end_them(bank, copy, capsys):
     bank.back_up()
     xids = {"'move-1'": "UPDATE bank.t SET n = 5 WHERE id = 1", "X'27ff','b',7": "INSERT INTO bank.t VALUES (2, 2)"}
@@ -238,6 +246,7 @@ def test_prepared_xa_transactions_are_reported_with_statements_to_end_them(bank,
     assert not judge_prepared([server]) and done.prepared_xa in judge_prepared([old])[0].run
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("way", ["restore", "recovery"])
 def test_events_stay_disabled_on_request_and_keep_their_definitions(bank, source, copy, way):
     name = "bank.`it's ON COMPLETION PRESERVE ENABLE`"
@@ -264,6 +273,7 @@ def test_events_stay_disabled_on_request_and_keep_their_definitions(bank, source
     eventually(lambda: not sql(copy, "TABLE bank.t"))
 
 
+@pytest.mark.variation
 def test_the_scheduler_stays_off_if_the_server_restarts_during_a_recovery(bank, copy, monkeypatch):
     def crash(*_):
         sql(copy, "FLUSH ENGINE LOGS")
@@ -311,6 +321,7 @@ def test_persisted_settings_are_recorded_without_secrets(copy):
     assert SourceSettings.parse({"persisted": {"ldap_bind_root_pwd": "x1"}}).persisted == {"ldap_bind_root_pwd": None}
 
 
+@pytest.mark.variation
 def test_empty_cluster_runs_no_events_if_the_source_ran_none(bank, source, copy):
     sql(source, "SET PERSIST event_scheduler = OFF")
     bank.commit("CREATE EVENT bank.tick ON SCHEDULE EVERY 1 SECOND DO UPDATE bank.t SET n = n + 1")

@@ -16,6 +16,7 @@ from steps.core.errors import StepError, Temporary
 from tests.help.backups.sample_dump import SAMPLE_DUMP
 
 
+@pytest.mark.variation
 def test_dump_in_s3_has_the_same_content_as_the_folder(moto_bucket: Bucket) -> None:
     for file in SAMPLE_DUMP.iterdir():
         moto_bucket.put(f"backups/vector/{file.name}", file.read_bytes())

@@ -124,6 +124,7 @@ def events(capsys: pytest.CaptureFixture[str], name: str) -> list[dict[str, Any]
     return [line for line in map(json.loads, capsys.readouterr().err.splitlines()) if line["event"] == name]
 
 
+@pytest.mark.quick_cases("schema")
 @SCOPES
 def test_rows_written_during_load_stay_in_old_table_and_are_reported(source, db, scope, capsys) -> None:
     expected = definitions(db, "shop")
@@ -168,6 +169,7 @@ def kill_and_repeat(source: FolderSource, db: Any, scope: dict[str, Any], patter
     return True
 
 
+@pytest.mark.quick_cases("before a new trigger")
 @pytest.mark.parametrize(
     "pattern",
     [SWAP, "^DROP TRIGGER `shop`.`second`", "TRIGGER `second` AFTER", DROP_TEMPORARY_TRIGGER],
@@ -221,6 +223,7 @@ def test_failure_just_before_the_swap_changes_nothing(source, db) -> None:
     assert user_schemas(db) == {"shop", "tiphys"} and ids(db) == []
 
 
+@pytest.mark.variation
 def test_another_restore_discards_an_unswapped_one_but_not_a_swapped_one(source, db) -> None:
     with pytest.raises(Killed), at(LOAD, die):
         restore(source, only=["shop"])
@@ -234,6 +237,7 @@ def test_another_restore_discards_an_unswapped_one_but_not_a_swapped_one(source,
     assert ids(db) == [1, 2, 3] and not leftovers(db)
 
 
+@pytest.mark.variation
 def test_a_restore_finishes_if_the_empty_schema_for_old_tables_was_dropped(source, db) -> None:
     with pytest.raises(Killed), at("^DROP TRIGGER `shop`.`first`", die):
         restore(source, **ORDERS)
@@ -242,6 +246,7 @@ def test_a_restore_finishes_if_the_empty_schema_for_old_tables_was_dropped(sourc
     assert restore(source, **ORDERS).aside == schema and not leftovers(db)
 
 
+@pytest.mark.variation
 def test_accounts_of_a_discarded_restore_get_their_grants_from_the_next(source, db) -> None:
     grants = query(db, "SHOW GRANTS FOR auditor")
     query(db, "DROP USER auditor")
@@ -251,6 +256,7 @@ def test_accounts_of_a_discarded_restore_get_their_grants_from_the_next(source, 
     assert query(db, "SHOW GRANTS FOR auditor") == grants
 
 
+@pytest.mark.variation
 def test_snapshot_from_before_swap_cannot_bypass_temporary_trigger(standalone, source, db) -> None:
     with closing(standalone.connect()) as client:
         with pytest.raises(Killed), at(LOCK, lambda: query(client, SNAPSHOT)), at(DROP_TEMPORARY_TRIGGER, die):
@@ -271,6 +277,7 @@ def test_a_snapshot_from_the_load_gets_an_error_instead_of_an_empty_table(standa
     assert insert_order(db) == 4
 
 
+@pytest.mark.variation
 def test_a_long_transaction_delays_the_swap_and_is_named(standalone, source, db, monkeypatch) -> None:
     expected = definitions(db, "shop")
     monkeypatch.setattr(short_locks, "PATIENCE_SECONDS", 0)
@@ -285,6 +292,7 @@ def test_a_long_transaction_delays_the_swap_and_is_named(standalone, source, db,
     assert ids(db, f"{done.aside}.orders") == [4, 5] and insert_order(db) == 6
 
 
+@pytest.mark.variation
 def test_a_trigger_created_just_before_the_lock_is_recorded(source, db) -> None:
     expected = definitions(db, "shop")
     with at(LOCK, lambda: query(db, "CREATE TRIGGER shop.late BEFORE INSERT ON shop.orders FOR EACH ROW DO 1")):
@@ -293,6 +301,7 @@ def test_a_trigger_created_just_before_the_lock_is_recorded(source, db) -> None:
     assert query(db, "SELECT back LIKE '%DO 1%' FROM tiphys.restore_aside WHERE name = 'late'") == [(1,)]
 
 
+@pytest.mark.variation
 def test_staged_rows_do_not_restrict_a_parent_and_orphans_are_reported(source, db, capsys) -> None:
     with at(LOCK, lambda: query(db, "DELETE FROM shop.customer WHERE id = 2")):
         restore(source, **ORDERS)
@@ -321,6 +330,7 @@ def test_auto_increment_too_large_for_restored_column_is_refused(source, db) -> 
         restore(source, tables=[("odd", "odd")])
 
 
+@pytest.mark.variation
 def test_unusual_names_modes_and_collations_survive_the_swap(source, db) -> None:
     run(db, ODD)
     expected = definitions(db, "shop", "odd")
@@ -335,6 +345,7 @@ def test_unusual_names_modes_and_collations_survive_the_swap(source, db) -> None
     assert query(db, f"SELECT * FROM odd.`{LONG}` ORDER BY id") == [(1, "a"), (2, "b"), (41, "d%s\\")]
 
 
+@pytest.mark.variation
 def test_views_and_unchanged_routines_of_a_replaced_schema_are_never_dropped(source, db) -> None:
     sent: list[str] = []
     with before_each_change(sent.append):

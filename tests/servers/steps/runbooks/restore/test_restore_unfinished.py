@@ -44,6 +44,7 @@ def leased(shop):
     return list(active_leases(shop.bucket, datetime.now(UTC))[0])
 
 
+@pytest.mark.variation
 def test_printed_command_finishes_the_restore_with_its_parameters(shop):
     shop.commit("DROP SCHEMA app")
     stop(shop, LOAD, "schemas=app", "keep-events-disabled=true")
@@ -55,6 +56,7 @@ def test_printed_command_finishes_the_restore_with_its_parameters(shop):
     assert not leased(shop) and back_up(shop)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(("statement", "replace"), [(LOAD, False), (AFTER_SWAP, True)])
 def test_printed_command_abandons_the_restore(shop, statement, replace):
     sql(shop.primary, "SET GLOBAL local_infile = OFF")
@@ -71,6 +73,7 @@ def test_printed_command_abandons_the_restore(shop, statement, replace):
     assert sql(shop.primary, "SELECT @@local_infile") == [(0,)]
 
 
+@pytest.mark.variation
 def test_restore_of_an_earlier_release_is_refused_and_continued(shop):
     shop.commit("DROP SCHEMA app")
     stop(shop, LOAD, "schemas=app")
@@ -82,6 +85,7 @@ def test_restore_of_an_earlier_release_is_refused_and_continued(shop):
     assert rows(shop) == [(1,), (2,)]
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("statement", [LOAD, SWAP])
 def test_staged_restore_allows_backups_and_keeps_its_first_choice(shop, statement, capsys):
     shop.commit("DELETE FROM app.t")
@@ -93,6 +97,7 @@ def test_staged_restore_allows_backups_and_keeps_its_first_choice(shop, statemen
     assert f"continues the unfinished restore of {shop.first}" in capsys.readouterr().err
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("reason", ["old", "abandoned", "named"])
 def test_latest_is_resolved_again(shop, reason):
     stop(shop, LOAD, "replace=true", *([f"backup={shop.first}"] if reason == "named" else []))
@@ -105,6 +110,7 @@ def test_latest_is_resolved_again(shop, reason):
     assert step(restore, shop, "backup=latest", "replace=true", "dry-run=true").backup == newer
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("change", ["DROP SCHEMA app", "UPDATE tiphys.restores SET workflow = 'recover-1/ab'"])
 def test_dropped_restore_and_load_of_recover_table_allow_backups(shop, change):
     shop.commit("DROP SCHEMA app")
@@ -148,6 +154,7 @@ def test_new_cluster_is_not_backed_up_before_its_load_begins(shop, kube, monkeyp
     assert restore_request.ANNOTATION not in kube.cluster(shop.name)["metadata"].get("annotations", {})
 
 
+@pytest.mark.variation
 def test_unfinished_clone_is_refused_until_it_is_abandoned(shop, kube):
     assert restore_unfinished.FINISHED_ANNOTATION == choice.FINISHED_ANNOTATION
     kube.annotate("innodbclusters", shop.name, {seed.BACKUP_ANNOTATION: "shop-1"})

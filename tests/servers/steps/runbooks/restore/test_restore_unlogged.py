@@ -66,6 +66,7 @@ def test_server_that_is_not_alone_logs_all_rows_and_keeps_its_binlog(connection)
     assert query(connection, "SELECT @@gtid_purged") == purged
 
 
+@pytest.mark.variation
 def test_open_transaction_is_retried_with_logging_if_server_is_added(connection):
     restore(alone_for(CHECKS_UNTIL_FIRST_COMMIT + 1))
     assert_restored(connection)
@@ -79,6 +80,7 @@ def test_all_rows_are_logged_if_the_log_cannot_be_purged(connection, monkeypatch
     assert logged_writes(connection, "shop.") == chunks_with_rows(connection)
 
 
+@pytest.mark.variation
 def test_each_attempt_invalidates_clones_and_last_one_checks_markers(connection):
     for _ in range(2):
         cloned = executed(connection)
@@ -90,6 +92,7 @@ def test_each_attempt_invalidates_clones_and_last_one_checks_markers(connection)
     assert logged_writes(connection, f"tiphys.{unlogged.MARKERS}") == 1
 
 
+@pytest.mark.variation
 def test_a_member_that_missed_rows_leaves_the_group(tmp_path):
     primary, other = (f"{own_subnet(83)}.{number}" for number in (41, 42))
     state = "SELECT member_state FROM performance_schema.replication_group_members WHERE member_id = @@server_uuid"

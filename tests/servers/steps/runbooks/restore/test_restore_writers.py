@@ -22,8 +22,10 @@ from steps.core.errors import Temporary
 from tests.help.backups.server import test_address
 from tests.help.mysql.group import ROOT, Server, mysql_group
 from tests.help.runbooks.replace import at, backup_of, definitions, drop_schemas, leftovers, run
-from tests.help.soak import soak_but
+from tests.help.suite.selection import soak_but
 from tests.help.waiting import eventually
+
+pytestmark = pytest.mark.variation
 
 ROWS = 20_000
 SHOP = (

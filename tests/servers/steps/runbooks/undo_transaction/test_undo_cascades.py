@@ -109,6 +109,7 @@ def test_preview_has_the_child_rows_and_the_undo_can_be_repeated_and_undone(shop
     assert run_undo(shop, done.undo_gtids).verdict == "undone" and state(shop) == after
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "mistake",
     [
@@ -126,6 +127,7 @@ def test_cascades_are_undone_together_with_the_logged_rows(shop, undo, mistake):
     assert_undone(shop, undo, *mistake)
 
 
+@pytest.mark.variation
 def test_self_reference_collation_and_unusual_columns(source, undo):
     commit(
         source,
@@ -143,6 +145,7 @@ def test_self_reference_collation_and_unusual_columns(source, undo):
     assert_undone(source, undo, "DELETE FROM t WHERE id = 'root'")
 
 
+@pytest.mark.variation
 def test_cascade_that_changes_only_the_case_of_a_primary_key(source, undo):
     commit(
         source,
@@ -156,6 +159,7 @@ def test_cascade_that_changes_only_the_case_of_a_primary_key(source, undo):
     assert sorted(str(table.name) for table in result.tables) == ["app.c", "app.p"]
 
 
+@pytest.mark.variation
 def test_other_transactions_between_and_after_the_mistakes_are_kept(shop, undo):
     gtids = commit(shop, DELETE)
     commit(shop, "INSERT INTO orders VALUES (5, 2, 'between'), (6, 3, 'x')", "DELETE FROM customers WHERE id = 3")
@@ -166,6 +170,7 @@ def test_other_transactions_between_and_after_the_mistakes_are_kept(shop, undo):
     assert sql(shop.primary, "SELECT id, extra FROM app.orders ORDER BY id") == [(n, 7) for n in range(1, 6)]
 
 
+@pytest.mark.variation
 def test_later_change_to_a_child_row_is_a_conflict(shop, undo):
     gtids = commit(shop, DELETE)
     commit(shop, "UPDATE reviews SET author = 3 WHERE id = 1")
@@ -174,6 +179,7 @@ def test_later_change_to_a_child_row_is_a_conflict(shop, undo):
     assert (result.verdict, result.rows, [table for table, _ in result.listed]) == ("incomplete", 8, ["app.reviews"])
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "later, options, problem",
     [
@@ -190,11 +196,13 @@ def test_refusals_after_a_cascade_changed_primary_keys(shop, undo, later, option
     assert result.verdict == "refused" and problem in result.problem and state(shop) == live
 
 
+@pytest.mark.variation
 def test_child_table_without_a_primary_key_is_refused(shop, undo):
     commit(shop, "CREATE TABLE notes (id INT, FOREIGN KEY (id) REFERENCES customers (id) ON DELETE CASCADE)")
     assert "without a primary key in app.notes" in undo(commit(shop, DELETE)).problem
 
 
+@pytest.mark.variation
 def test_update_cascades_from_a_table_whose_own_parent_has_no_action(source, undo):
     commit(
         source,
@@ -207,11 +215,13 @@ def test_update_cascades_from_a_table_whose_own_parent_has_no_action(source, und
     assert source.loaded == ["app.c", "app.g", "app.p"]
 
 
+@pytest.mark.variation
 def test_xa_transaction_is_refused(shop, undo):
     gtids = commit(shop, "XA START 'x'", DELETE, "XA END 'x'", "XA PREPARE 'x'", "XA COMMIT 'x'")
     assert "the XA transaction" in undo(gtids).problem
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("archived", ["nothing", "part", "everything"])
 def test_binlogs_come_from_the_archive_and_then_from_the_primary(shop, undo, archived, monkeypatch):
     monkeypatch.setattr(member_pieces, "PIECE_BYTES", 600)
@@ -234,6 +244,7 @@ def test_binlogs_come_from_the_archive_and_then_from_the_primary(shop, undo, arc
     assert (undo(gtids).verdict, state(shop)) == ("undone", before)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "lacking, problem",
     [
@@ -267,6 +278,7 @@ def test_later_run_adds_the_child_rows_to_an_incomplete_undo(shop, undo):
     assert (undo(gtids).rows, state(shop)) == (8, before)
 
 
+@pytest.mark.variation
 def test_no_scratch_server_is_needed_without_a_cascade_into_the_selected_tables(shop):
     undo = partial(run_undo, shop)
     assert_undone(shop, undo, "UPDATE customers SET region = NULL", "DELETE FROM items", "UPDATE orders SET note = ''")
@@ -331,6 +343,7 @@ def random_case(seed, source, reference, scratch):
         return "equal, derived" if result.notes else "equal"
 
 
+@pytest.mark.variation
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
     "seeds", [range(4), *(pytest.param(range(n, n + 50), marks=pytest.mark.soak) for n in range(4, 204, 50))], ids=str

@@ -20,6 +20,8 @@ from tests.help.mysql.group import ROOT
 from tests.help.mysql.random_tables import Column, Kind, Table, numbered, quoted, table
 from tests.help.runbooks.undo import run_undo
 
+pytestmark = pytest.mark.variation
+
 SESSION = "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', timestamp = 1700000000"
 COLLATIONS = "SELECT character_set_name, collation_name FROM information_schema.collations WHERE id <> 63 ORDER BY id"
 

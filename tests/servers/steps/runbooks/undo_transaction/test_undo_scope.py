@@ -44,6 +44,7 @@ def test_column_level_keeps_later_changes_to_other_columns(source):
     assert rows(source, "price, seen") == [(0, 7)] * 4
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("column, conflicts", [("price", [("app.t", "id=1")]), ("seen", [])])
 def test_change_between_updates_that_cancel_out_conflicts_only_in_their_column(source, column, conflicts):
     commit(source, *PRICES)
@@ -54,6 +55,7 @@ def test_change_between_updates_that_cancel_out_conflicts_only_in_their_column(s
     assert rows(source, "price, seen")[:2] == [(10, 0 if conflicts else 20), (20, 0)]
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "column, verdict, row", [("seen", "undone", (20, 9, 200)), ("price", "incomplete", (9, 0, 200))]
 )
@@ -136,6 +138,7 @@ def test_range_may_contain_changes_that_are_not_the_users(source):
         commit(source, f"DROP TABLE {STATS}")
 
 
+@pytest.mark.variation
 def test_tables_limits_the_undo(source):
     commit(
         source,
@@ -187,6 +190,7 @@ HARMLESS = {
 }
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("by_column", [False, pytest.param(True, marks=soak)])
 @pytest.mark.parametrize("case", [pytest.param(case, marks=soak if at else ()) for at, case in enumerate(HARMLESS)])
 def test_undo_across_harmless_ddl_equals_a_table_without_the_mistake(source, case, by_column):
@@ -297,6 +301,7 @@ def test_row_that_references_itself_with_set_null_is_restored(source):
         assert "may have cascaded" in result.problem
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("mistake", ["UPDATE c SET id = id + 100", pytest.param("DELETE FROM c", marks=soak)])
 def test_plan_names_a_row_that_never_had_a_parent(source, mistake):
     commit(source, *family(), "SET foreign_key_checks = 0", "INSERT INTO c VALUES (4, 0)")

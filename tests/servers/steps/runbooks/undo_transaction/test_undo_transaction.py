@@ -91,6 +91,7 @@ def test_later_changes_are_conflicts_that_refuse_or_are_skipped(source):
     assert sql(source.primary, "SELECT * FROM app.t ORDER BY id") == expected
 
 
+@pytest.mark.quick_cases("insert-and-delete")
 @pytest.mark.parametrize(
     ("first", "other", "second", "key"),
     [
@@ -125,6 +126,7 @@ def test_change_between_transactions_that_cancel_out_is_a_conflict(source, first
         assert sql(source.primary, "SELECT id, u FROM app.t ORDER BY id") == [(1, 1), (2, 2), (3, 3), (4, 4)]
 
 
+@pytest.mark.variation
 def test_change_after_transactions_that_cancel_out_or_after_their_undo_is_kept(source):
     commit(source, *ITEMS)
     gtids = commit(source, "UPDATE t SET u = u + 10", "UPDATE t SET u = u - 10 WHERE id = 1")
@@ -197,6 +199,7 @@ def test_child_added_during_the_run_is_not_cascaded_into(source, referenced):
 QUICK = ("partial-json", "swapped-values", "self-references-and-cycles")
 
 
+@pytest.mark.quick_cases("partial-json")
 @pytest.mark.parametrize("case", [pytest.param(case, marks=() if case in QUICK else soak) for case in CASES])
 def test_rows_return_exactly_and_the_undo_can_be_undone(source, case):
     assert_undone_and_redone(source, *CASES[case], batch_rows=4 if case == "parent-replaced" else 2)
@@ -208,6 +211,7 @@ def test_vectors_return_exactly(source):
     assert_undone_and_redone(source, *typed("VECTOR(300)", "STRING_TO_VECTOR('[0.1, -3e38]')", "X'0000803F'"))
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "action, mistake",
     [

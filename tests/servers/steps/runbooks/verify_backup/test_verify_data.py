@@ -314,6 +314,7 @@ def test_chunks_without_key_ranges_are_only_counted(world: BackedUpServer, modif
         world.bucket.put(world.folder + MANIFEST, kept)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     ("sql", "expect", "message"),
     [

@@ -187,6 +187,7 @@ def test_unlogged_row_change_is_reported_with_table_and_key_range(shop):
     assert difference.startswith("table `shop`.`orders` has different values in the copy than on the source, with `id`")
 
 
+@pytest.mark.variation
 def test_unlogged_definition_and_account_changes_are_all_reported(shop):
     trigger = "CREATE TRIGGER two BEFORE INSERT ON ledger FOR EACH ROW {} SET NEW.n = NEW.n * 2"
     shop.unlogged(
@@ -220,6 +221,7 @@ def test_unlogged_definition_and_account_changes_are_all_reported(shop):
     assert "0x" not in " ".join(found)
 
 
+@pytest.mark.variation
 def test_ddl_is_not_blocked_and_its_tables_are_compared_in_later_snapshot(shop, monkeypatch):
     shop.commit("CREATE SCHEMA aaa", "CREATE TABLE aaa.first (id INT PRIMARY KEY)")
     todo = [
@@ -265,6 +267,7 @@ def test_replay_runs_and_reason_is_given_if_comparison_is_impossible(restored, m
     assert found.transactions and not found.problem
 
 
+@pytest.mark.variation
 def test_a_gtid_set_that_is_not_a_prefix_of_the_archive_is_replayed_exactly(shop):
     left_out = shop.commit("INSERT INTO shop.`a-ü` VALUES (2, 0)")
     shop.commit("INSERT INTO shop.`a-ü` VALUES (3, 0)")

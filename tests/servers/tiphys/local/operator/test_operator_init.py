@@ -18,6 +18,8 @@ from tiphys.local.containers import init_db
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.backup_spec import InitSpec, S3Location
 
+pytestmark = pytest.mark.variation
+
 ADMIN = Account(ROOT.user, ROOT.password)
 ROWS = 9100
 

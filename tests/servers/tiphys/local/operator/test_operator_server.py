@@ -24,6 +24,8 @@ from tiphys.local.mysql import packages as mysql_packages
 from tiphys.local.operator import group
 from tiphys.local.operator.probe import ask
 
+pytestmark = pytest.mark.variation
+
 ADDRESS = f"{own_subnet(84)}.9"
 GROUP = "5b0e5d5e-0000-4000-8000-00000000abcd"
 ROOT, ADMIN = Account("root", "first root"), Account("mysqladmin", "first admin")

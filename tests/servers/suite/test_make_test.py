@@ -1,4 +1,4 @@
-"""Tests that `make test` cannot pass by skipping the tests whose program is missing."""
+"""Tests what `make test` and `make test-all` select, and that they cannot pass without running their tests."""
 
 import shutil
 import subprocess
@@ -8,6 +8,9 @@ import pytest
 
 from tests.help import PROJECT
 from tests.help.programs import needed_programs
+from tests.help.suite.runner import MOST_SKIPS
+
+pytestmark = pytest.mark.variation
 
 NEEDS_S3 = "def test_it(versitygw): pass"
 PASSES = "def test_it(): pass"
@@ -18,6 +21,14 @@ from tests.help.mysql import features
 def test_it(monkeypatch):
     monkeypatch.setattr(features.packages, "ensure", lambda: types.SimpleNamespace(version=os.environ["TIPHYS_MYSQL"]))
     features.require_feature("VECTOR")
+"""
+TIERS = """
+import os, pathlib, pytest
+@pytest.mark.quick_cases("a")
+@pytest.mark.parametrize("case", ["a", "b", pytest.param("c", marks=pytest.mark.soak)])
+def test_it(case):
+    with open("ran", "a") as file:
+        print(case + os.environ.get("TIPHYS_MYSQL", ""), file=file)
 """
 BROKEN_GO = 'test "$1" = version && echo go1.99 && exit; echo "the proxy is down"; exit 1'
 WORKING_GO = 'test "$1" = version && echo go1.99 && exit; mkdir "$GOBIN"; cp /bin/true "$GOBIN/versitygw"'
@@ -31,6 +42,7 @@ class Project:
         self.bin = folder / ".venv" / "bin"
         self.bin.mkdir(parents=True)
         shutil.copy(PROJECT / "Makefile", folder)
+        (folder / "pytest.ini").write_text("[pytest]\nmarkers =\n variation\n quick_cases\n soak\n both_versions")
         for suite in ("unit", "servers", "scenarios"):
             (folder / "tests" / suite).mkdir(parents=True)
             self.write_test(suite, PASSES)
@@ -41,7 +53,7 @@ class Project:
         for name in set(needed_programs.PROGRAMS) - {"versitygw"}:
             self.add_program(name, "")
         # PATH has only these programs, so that a versitygw on this machine is not found.
-        for name in ("make", "rm", "sed", "nice", "mkdir", "cp"):
+        for name in ("make", "nice", "mkdir", "cp"):
             (self.bin / name).symlink_to(shutil.which(name))
 
     def write_test(self, suite, text):
@@ -66,7 +78,7 @@ class Project:
     def make(self, *arguments):
         """Run make without workers, and without the targets that install Python's packages and MySQL."""
         make = "make --assume-old setup --assume-old mysql"
-        return self.run(*make.split(), f"MAKE={make}", "PARALLEL=", "GROUPED=-n0", *arguments)
+        return self.run(*make.split(), f"MAKE={make}", "ARGS=-n0", *arguments)
 
 
 @pytest.fixture
@@ -78,68 +90,60 @@ def project(tmp_path):
 
 
 def test_program_is_built_before_the_tests_that_need_it(project):
+    assert "Run `make programs`" in "".join(project.run("pytest", "tests/servers")[1])
     project.add_program("go", WORKING_GO)
     code, lines = project.make("test")
     assert code == 0, lines
-    assert sum("1 passed" in line for line in lines) == 3
+    assert lines[0].startswith("This takes about") and lines[-1].startswith("3 passed, 0 failed, 0 skipped")
 
 
-def test_run_ends_with_the_cause_if_a_program_cannot_be_installed(project):
+def test_run_fails_with_the_cause_if_a_program_cannot_be_installed(project):
     code, lines = project.make("test")
-    assert code != 0
-    assert "versitygw cannot be installed (go install failed: the proxy is down)" in lines[-1]
-    assert "TIPHYS_PARTIAL=1" in lines[-1]
-    assert not any("test_servers.py" in line for line in lines)
+    [message] = [line for line in lines if "versitygw cannot be installed" in line]
+    assert code != 0 and "the proxy is down" in message and "TIPHYS_PARTIAL=1" in message
+    assert lines[-2] == "Error: servers did not run."
 
 
-def test_partial_run_ends_with_what_was_skipped_and_why(project):
+@pytest.mark.parametrize("passes", [True, False])
+def test_partial_run_lists_what_was_skipped_and_passes_if_the_other_tests_do(project, passes):
+    project.write_test("scenarios", f"def test_it(): assert {passes}")
     code, lines = project.make("test", "TIPHYS_PARTIAL=1")
-    assert code == 0, lines
-    assert lines[-3].strip() == "1 skipped in tests/servers/test_servers.py: versitygw is not installed"
-    assert "the proxy is down" in lines[-2]
-    assert lines[-1].endswith("Skipped tests: 1.")
+    assert (code == 0) == passes, lines
+    assert "   1 skipped in tests/servers/test_servers.py: versitygw is not installed" in lines
+    assert lines[-1].startswith("2 passed, 0 failed, 1 skipped" if passes else "1 passed, 1 failed, 1 skipped")
 
 
-def test_partial_run_fails_if_a_test_fails(project):
-    project.write_test("scenarios", "def test_it(): assert False")
-    code, lines = project.make("test", "TIPHYS_PARTIAL=1")
-    assert code != 0
-    assert lines[-1].endswith("Skipped tests: 1.")
-
-
-def test_test_fails_until_its_program_is_installed(project):
-    code, lines = project.run("pytest", "tests/servers")
-    assert code == 1
-    assert any("versitygw is not installed. Run `make programs`" in line for line in lines), lines
-    project.add_program("go", WORKING_GO)
-    assert project.make("programs")[0] == 0
-    assert project.run("pytest", "tests/servers")[0] == 0
-
-
-def test_skips_for_a_missing_mysql_feature_are_listed_but_not_counted(project):
+@pytest.mark.parametrize(("last_skip", "passes"), [(NEEDS_VECTOR, True), (SKIPS.format(1), False)], ids=["8.4", "any"])
+def test_skips_of_all_suites_are_limited_except_for_a_missing_mysql_feature(project, last_skip, passes):
     project.add_program("versitygw", "")
-    project.write_test("unit", SKIPS.format(needed_programs.MOST_SKIPS))
-    project.write_test("scenarios", NEEDS_VECTOR)
+    project.write_test("unit", SKIPS.format(MOST_SKIPS))
+    project.write_test("scenarios", last_skip)
     code, lines = project.make("test", "MYSQL=8.4")
-    assert code == 0, lines
-    assert "   1 skipped in tests/scenarios/test_scenarios.py: needs a feature of MySQL 9.0: VECTOR" in lines
+    assert (code == 0) == passes, lines
+    assert lines[-2].startswith("  20 skipped" if passes else "Error: 21 tests were skipped")
+    assert lines[-1].startswith("1 passed, 0 failed, 21 skipped")
 
 
-def test_older_version_runs_only_the_marked_tests(project):
+@pytest.mark.parametrize(
+    ("command", "cases", "passed"),
+    [
+        ("test", "a", 3),
+        ("test TESTS=tests/servers/test_undo.py", "a b", 2),
+        ("test-all", "a b a8.4 b8.4", 6),
+        ("test-older", "a8.4 b8.4", 2),
+    ],
+)
+def test_target_runs_its_tiers_and_versions(project, command, cases, passed):
     project.add_program("versitygw", "")
-    for suite in ("unit", "servers", "scenarios"):
-        project.write_test(suite, "def test_it(): assert False")
-        on_older = "import os\ndef test_it(): assert os.environ['TIPHYS_MYSQL'] == '8.4'"
-        (project.folder / "tests" / suite / f"test_undo_{suite}.py").write_text(on_older)
-    code, lines = project.make("test-older")
-    assert code == 0, lines
-    assert sum("1 passed, 1 deselected" in line for line in lines) == 2
+    (project.folder / "tests/servers/test_servers.py").unlink()
+    (project.folder / "tests/servers/test_undo.py").write_text(TIERS)
+    code, lines = project.make(*command.split())
+    assert code == 0 and lines[-1].startswith(f"{passed} passed"), lines
+    assert (project.folder / "ran").read_text().split() == cases.split()
+    assert lines[-1].endswith("; 1 are left to make test-all") == (command == "test")
 
 
-def test_skips_of_all_suites_count_toward_the_limit(project):
-    project.add_program("versitygw", "")
-    project.write_test("unit", SKIPS.format(needed_programs.MOST_SKIPS))
-    project.write_test("scenarios", SKIPS.format(1))
-    code, lines = project.make("test")
-    assert code != 0
-    assert lines[-1].startswith("21 tests were skipped"), lines
+def test_misspelled_quick_case_is_an_error(project):
+    project.write_test("unit", TIERS.replace('quick_cases("a")', 'quick_cases("A")'))
+    code, lines = project.make("unit")
+    assert code != 0 and "quick_cases of test_it has {'A'}" in "".join(lines)

@@ -1,0 +1,43 @@
+"""A pytest plugin that kills the processes that tests left behind and fails the run, because they disturb the next."""
+
+import os
+import signal
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from tiphys.local.process.settings import PLATFORM_VARIABLE
+
+MARK = "TIPHYS_TESTS"
+"""Environment variable that identifies the processes that a test run started."""
+
+
+class Leftovers:
+    def __init__(self):
+        os.environ[MARK] = str(os.getpid())
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_sessionfinish(self, session):
+        leftovers = _started_by(session)
+        for pid in leftovers:
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        if leftovers:
+            names = ", ".join(f"{pid} ({command})" for pid, command in leftovers.items())
+            print(f"\nKilled processes that tests left behind: {names}")
+            if session.exitstatus == pytest.ExitCode.OK:
+                session.exitstatus = pytest.ExitCode.TESTS_FAILED
+
+
+def _started_by(session):
+    """Return the running processes that belong to this test run, or to a platform in its temporary directory."""
+    folder = session.config._tmp_path_factory.getbasetemp()
+    marks = (f"{MARK}={os.getpid()}\0", f"{PLATFORM_VARIABLE}={folder}/")
+    found = {}
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):  # The process has exited, or belongs to another user.
+            environment = "\0" + (process / "environ").read_text(errors="replace")
+            if int(process.name) != os.getpid() and any(f"\0{mark}" in environment for mark in marks):
+                found[int(process.name)] = (process / "cmdline").read_text(errors="replace").replace("\0", " ")[:100]
+    return found
