@@ -137,7 +137,7 @@ spec:
         description: 'New cluster: seconds to wait until all members are ONLINE and all Routers are ready.'
         value: "600"
       - name: clone
-        description: 'New cluster: load one server and clone the others from it. With `auto`, this is done for a dump with at least 1 GiB of rows, or for a long replay. Otherwise, all servers receive the backup at the same time.'
+        description: 'New cluster: load one server and clone the others from it. With `auto`, this is done for a dump with at least 1 GiB of rows or with very wide tables, or for a long replay. Otherwise, all servers receive the backup at the same time.'
         enum:
           - auto
           - always

@@ -21,6 +21,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import prepare_cluster
 from steps.backups.loading.statements import load_statement
 from steps.backups.loading.stored_request import Parameters, save_parameters
+from steps.backups.loading.strict_mode import require_strict_tables
 from steps.backups.loading.tables import load_tables, refuse_incomplete
 from steps.backups.swap import displaced_tables
 from steps.backups.swap.old_rows import describe_old_rows
@@ -155,6 +156,10 @@ def restore_from(
             raise Temporary(
                 "Another restore is running on this cluster. Wait for it to finish, then run this restore again."
             )
+        is_own_retry = bool(workflow) and any(each.workflow == workflow for each in read_restores(connection))
+        # A retry may find secondaries that have cloned the loaded tables.
+        if not (accept_missing or is_own_retry):
+            require_strict_tables(target, plan)
         prepare_cluster(target, plan, accept_missing=accept_missing)
         state = _begin(connection, target, plan, options, keep_children=bool(hooks), parameters=parameters)
         if state.phase != "done":

@@ -78,6 +78,7 @@ class Target:
         others: Addresses of the other members, for changes that do not replicate.
         is_alone: Returns whether rows may be loaded without binary logging. That is safe only if all other members will
             be cloned from this server after the load.
+        is_strict: Whether sessions use `innodb_strict_mode`, so that they create no table that a secondary rejects.
     """
 
     host: str
@@ -85,6 +86,7 @@ class Target:
     port: int = SERVER_PORT
     others: tuple[str, ...] = ()
     is_alone: IsAlone = never_alone
+    is_strict: bool = False
 
     @contextmanager
     def session(self, patience: float = 900) -> Iterator[Connection]:
@@ -103,8 +105,8 @@ class Target:
                 " net_read_timeout=900, net_write_timeout=900,"
                 # Override server-wide limits such as `sql_select_limit`, which could hide objects from our queries.
                 f" {NO_CLIENT_LIMITS}, explicit_defaults_for_timestamp=ON, sql_quote_show_create=ON,"
-                # Turn strict mode off to accept tables that were created by older releases or with other settings.
-                f" innodb_strict_mode=OFF, lc_messages='en_US', max_error_count={_MAX_WARNINGS}",
+                # Without strict mode, MySQL accepts tables that were created by older releases or with other settings.
+                f" innodb_strict_mode={self.is_strict:d}, lc_messages='en_US', max_error_count={_MAX_WARNINGS}",
             )
             _allow_non_standard_keys(connection)
             yield connection

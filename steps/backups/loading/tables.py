@@ -17,6 +17,7 @@ from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS
 from steps.backups.loading.missing import MOST_NAMES, NOT_VITAL, MissingObjects, read_missing, without_missing_tables
 from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target, load_rows
+from steps.backups.loading.settings import has_strict_secondary
 from steps.backups.loading.unlogged import unlogged_load
 from steps.backups.swap.staging import StagedTable
 from steps.clients.mysql.connection import Connection, query, quoted
@@ -50,6 +51,8 @@ def load_tables(
     """
     tables_phase, rows_phase, indexes_phase, next_phase = phases
     indexes = load_indexes.DeferredIndexes(plan)
+    if target.others:
+        target = replace(target, is_strict=has_strict_secondary(target))
     if state.phase == tables_phase:
         with target.session() as worker:
             objects.create_tables(worker, plan, indexes, missing, invisible_key=state.invisible_key)

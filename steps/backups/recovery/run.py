@@ -23,6 +23,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import prepare_cluster
 from steps.backups.loading.settings_plan import with_variables
 from steps.backups.loading.stored_request import RECOVERY, Parameters, save_parameters
+from steps.backups.loading.strict_mode import require_strict_tables
 from steps.backups.recovery.conflicts import foresee, replay_around_conflicts
 from steps.backups.recovery.replay_settings import source_values
 from steps.backups.recovery.uncertain_accounts import LiveValue
@@ -84,6 +85,8 @@ def recover(
             original = _check_cluster(connection, source, plan, invisible_key)
             dump = with_variables(original, later_settings or {})
             script = foresee(plan, dump, target.credentials.user, invisible_key, accept_missing)
+            if not accept_missing:
+                require_strict_tables(target, dump)
             prepare_cluster(target, dump, replay=True, accept_missing=accept_missing)
             state = RecoveryState(backup=plan.backup.name, workflow=workflow, settings={})
             state.source_values = source_values(connection, dump)
@@ -132,6 +135,8 @@ def check_recovery(target: Target, plan: RecoveryPlan, invisible_key: bool, acce
         source = S3Source(plan.archive.bucket, backup_prefix(plan.backup.name))
         dump = _check_cluster(connection, source, plan, invisible_key)
     foresee(plan, dump, target.credentials.user, invisible_key, accept_missing)
+    if not accept_missing:
+        require_strict_tables(target, dump)
     prepare_cluster(target, dump, replay=True, accept_missing=accept_missing, dry_run=True)
 
 

@@ -12,6 +12,7 @@ from steps.backups.loading.missing import MOST_NAMES
 from steps.backups.loading.objects import missing_accounts
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import prepare_cluster
+from steps.backups.loading.strict_mode import require_strict_tables
 from steps.backups.recovery.run import check_recovery
 from steps.backups.swap.catalog import TRIGGER, read_catalog
 from steps.backups.swap.displaced_tables import is_replaced, plan_moves, stored_programs
@@ -109,6 +110,8 @@ def plan_load(
             if is_own or begun.phase not in REPLACE_PHASES or restore_state.is_swapped(begun, present):
                 actions = [f"Resume the unfinished restore in phase {begun.phase}.", *_listed({"Finish": wanted})]
                 return Plan(actions=actions, scope=[] if is_own else scope)
+        if not accept_missing:
+            require_strict_tables(target, plan)
         state = begun or Restore("0" * 32, plan.place, "", plan.scope, invisible_key, None, "", "")
         if replace and plan.schemas:
             plan_moves(connection, plan.scope, present, state.id, coverage=plan.coverage)

@@ -17,6 +17,7 @@ from steps.backups.loading.extensions import has_extensions
 from steps.backups.loading.load import check_empty, check_tables, is_older
 from steps.backups.loading.stored_request import CHOSEN, Parameters, encode
 from steps.backups.loading.stranded_servers import wait_for_servers
+from steps.backups.loading.strict_mode import may_have_lenient_table
 from steps.backups.physical.seeding.choice import NewCluster, open_backup, unfinished_backup
 from steps.backups.recovery.conflicts import foresee
 from steps.backups.recovery.run import begun_backup
@@ -82,7 +83,8 @@ class FindBackupOptions(BackupSelection):
         type=click.Choice(["auto", "always", "never"]),
         default="auto",
         help="Load one server and clone the others from it. With `auto`, this is done for a dump with at least 1 GiB "
-        "of rows, or for a long replay. Otherwise, all servers receive the backup at the same time.",
+        "of rows or with very wide tables, or for a long replay. Otherwise, all servers receive the backup at the "
+        "same time.",
     )
     mycnf: str | None = option_field(
         type=SETTINGS,
@@ -182,7 +184,7 @@ def _dump_outputs(choice: BackupChoice[FindBackupOptions], wanted: ClusterReques
     )
     cloning = options.clone == "always"
     if options.clone == "auto":
-        cloning = is_worth_cloning(plan, replayed) or has_extensions(plan)
+        cloning = is_worth_cloning(plan, replayed) or has_extensions(plan) or may_have_lenient_table(plan)
     if deployment.warning:
         log("warning-given", message=deployment.warning)
     return FindBackupOutputs(
