@@ -294,6 +294,7 @@
     TIPHYS_ARTIFACT_FOLDER: The run's folder in the bucket.
     TIPHYS_CAN_ASK: Whether the template can show the approval form.
     TIPHYS_APPROVED_AT: The time of the run's latest approval.
+    TIPHYS_ANSWERED_RUN: The run in which the answer to the approval form was checked.
     TIPHYS_RUN_SECONDS: The seconds since the run started.
     TIPHYS_PLAN: Digests of the plan that awaits approval or was approved.
     TIPHYS_RUNBOOK: The runbook whose output `next` the step writes.

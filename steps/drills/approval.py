@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from steps.cluster.policy import approved_plan
+from steps.cluster.policy import answered_run, approved_plan
 from steps.core.declare import option, step
 from steps.core.errors import Refused
 
@@ -19,3 +19,4 @@ def drill_approval(approve: str) -> None:
             "as NO. Nothing was changed."
         )
     approved_plan.confirm()
+    answered_run.record()

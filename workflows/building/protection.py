@@ -22,7 +22,7 @@ from hera.workflows.models import (
     WorkflowStep,
 )
 
-from steps.cluster.policy import approved_plan
+from steps.cluster.policy import answered_run, approved_plan
 from steps.cluster.policy.protection import APPROVED_AT, ASKS, CAN_ASK, RUN_SECONDS
 from steps.core.outputs import OUTPUTS
 from steps.core.runbook import Declaration
@@ -78,6 +78,9 @@ def add_protection(declaration: Declaration, spec: WorkflowSpec) -> None:
     if answer := templates.get(str(drill_approval.name)):
         add_variables(answer, {approved_plan.VARIABLE: internal_value(approved_plan.REQUESTED)})
         _add_output(answer, internal_output(approved_plan.APPROVED))
+        _add_output(answer, internal_output(answered_run.OUTPUT))
+        for template in checked:
+            add_variables(template, {answered_run.VARIABLE: internal_value(answered_run.OUTPUT)})
     answered = ValueFrom(parameter="{{steps.form.finishedAt}}")
     approved_at = Parameter(name=_APPROVED_AT, global_name=_APPROVED_AT, value_from=answered)
     approved_at.description = "Time of the approval, if the run needed one."

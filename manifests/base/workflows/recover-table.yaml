@@ -477,6 +477,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_ANSWERED_RUN
+            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
           - name: TIPHYS_RUNBOOK
             value: recover-table
         image: ghcr.io/tiphys/step:0.5.0
@@ -788,6 +790,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_approved_plan
+          - name: internal_answered_run
+            globalName: internal_answered_run
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_answered_run
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next

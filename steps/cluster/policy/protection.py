@@ -12,6 +12,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from steps.cluster import client
+from steps.cluster.policy import answered_run
 from steps.cluster.policy.declaration import PROTECTED
 from steps.cluster.policy.declared import read_declarations
 from steps.cluster.resource import Cluster
@@ -61,12 +62,15 @@ def asks_for_approval(namespace: str, cluster: str) -> bool:
 
 def _asks(namespace: str, cluster: str) -> bool:
     run = os.environ.get("TIPHYS_WORKFLOW", "")
+    approved_at = parse_time(os.environ.get(APPROVED_AT, ""))
+    if approved_at:
+        # Some runbooks also ask on a cluster that is not protected.
+        answered_run.require(run, namespace)
     kube = client.connect(namespace)
     # Check a cluster that does not exist yet too, so that a restore asks before it creates a declared cluster.
     resource = kube.find_cluster(cluster) or Cluster({"metadata": {"name": cluster}})
     if not (declarations := read_declarations(kube)).may_protect(resource):
         return False
-    approved_at = parse_time(os.environ.get(APPROVED_AT, ""))
     started = datetime.now(UTC) - timedelta(seconds=float(os.environ.get(RUN_SECONDS) or 0))
     if approved_at and started - approved_at <= VALIDITY:
         return False

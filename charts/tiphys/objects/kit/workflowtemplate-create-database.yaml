@@ -124,6 +124,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_ANSWERED_RUN
+            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -344,6 +346,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_approved_plan
+          - name: internal_answered_run
+            globalName: internal_answered_run
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_answered_run
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next

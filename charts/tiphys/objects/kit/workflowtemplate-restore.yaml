@@ -370,6 +370,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_ANSWERED_RUN
+            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -671,6 +673,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_ANSWERED_RUN
+            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -898,6 +902,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_ANSWERED_RUN
+            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -1011,6 +1017,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_ANSWERED_RUN
+            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -1297,6 +1305,8 @@ spec:
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
             value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+          - name: TIPHYS_ANSWERED_RUN
+            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -1633,6 +1643,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_approved_plan
+          - name: internal_answered_run
+            globalName: internal_answered_run
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_answered_run
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next

@@ -11,12 +11,13 @@ from steps import cli
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.workflows import outputs_of, resume_patch, suspended_nodes
 from steps.cluster import client, resource
-from steps.cluster.policy import protection
+from steps.cluster.policy import answered_run, protection
 from steps.cluster.policy.declaration import PROTECTED
 from steps.core.declare import StepCommand
 from steps.core.errors import Refused
 from steps.core.runbook import declarations
 from steps.core.timestamps import format_time
+from steps.drills.approval import drill_approval
 from tests.help import PROJECT
 from tests.help.local.engine_simulation import End, Play, World
 from tiphys.merge_patch import merge
@@ -39,6 +40,7 @@ class Cluster:
         self.pods: list[str] = []
         self.worked: list[str] = []
         self.refusals: list[str] = []
+        self.answer_outputs: dict[str, str] | None = None
         monkeypatch.setattr(client, "connect", lambda namespace: self)
 
     def find_cluster(self, name: str) -> resource.Cluster | None:
@@ -57,6 +59,12 @@ class Cluster:
         stops = protection.stops_for_approval({"namespace": "tiphys", "cluster": "shop", "dry_run": dry_run}, outputs)
         return {file.name: file.read_text() for file in folder.iterdir()} if stops else {}
 
+    def check_answer(self, environment: dict[str, str]) -> dict[str, str]:
+        for name, value in {**environment, "STEP_OUTPUTS": str(self.folder / "answer")}.items():
+            self.monkeypatch.setenv(name, value)
+        drill_approval.call(approve="YES")
+        return {file.name: file.read_text() for file in (self.folder / "answer").iterdir()}
+
     def run_pod(self, node: str, pod: dict[str, Any]) -> End:
         container = pod["spec"]["containers"][0]
         name, arguments = container["command"][1], container.get("args") or []
@@ -72,6 +80,8 @@ class Cluster:
                 self.refusals.append(str(error))
                 return End(10)
             self.worked.append(name)
+        if name == "drill-approval" and "--approve=YES" in arguments:
+            return End(0, self.check_answer(environment) if self.answer_outputs is None else self.answer_outputs)
         results = dict.fromkeys(("go", "goes-on", "needs-approval"), "true")
         results |= {"goes-back": "false", "needs-backup": "true", "kind": "dump"}
         return End(10 if "--approve=NO" in arguments else 0, results)
@@ -128,6 +138,16 @@ def test_runbook_asks_once_and_works_only_after_the_approval(
     assert cluster.worked and len(cluster.worked) == len(set(cluster.worked))
     assert name in cluster.worked or name in OWN_GATES
     assert outputs_of(play.workflow)["approved-at"]
+
+
+@pytest.mark.parametrize("outputs", [{}, {answered_run.OUTPUT: "the-first-run"}], ids=["lost", "copied"])
+@pytest.mark.parametrize("name", ["scale-cluster", "restore", *OWN_GATES])
+def test_run_that_reuses_the_answer_of_another_is_refused(cluster, name, outputs):
+    if name in OWN_GATES:
+        cluster.metadata["labels"] = {"tiphys.dev/environment": "production"}
+    cluster.answer_outputs = outputs
+    assert answer(cluster.submit(name, dry_run="false"), "YES").phase == "Failed"
+    assert cluster.worked == [] and "`argo resubmit wf -n tiphys`" in cluster.refusals[0]
 
 
 @pytest.mark.parametrize("name", NEW_GATES)
