@@ -25,6 +25,12 @@ spec:
       - name: wait-seconds
         description: Time for you to make the source read-only, if the account in its Secret cannot.
         value: "1800"
+      - name: accept
+        description: 'Findings to ignore. missing-members: switch although members are not ONLINE and were not compared.'
+        value: ''
+      - name: accept-users
+        description: Users of the source that read_only does not bind, but that you know will not write, separated by commas.
+        value: ''
       - name: dry-run
         description: Only compare, and show the plan. Set false to switch after an approval.
         enum:
@@ -88,6 +94,8 @@ spec:
           - "--cluster={{inputs.parameters.cluster}}"
           - "--max-lag-seconds={{inputs.parameters.max-lag-seconds}}"
           - "--wait-seconds={{inputs.parameters.wait-seconds}}"
+          - "--accept={{inputs.parameters.accept}}"
+          - "--accept-users={{inputs.parameters.accept-users}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
@@ -132,6 +140,8 @@ spec:
           - name: cluster
           - name: max-lag-seconds
           - name: wait-seconds
+          - name: accept
+          - name: accept-users
           - name: dry-run
       outputs:
         parameters:
@@ -196,6 +206,8 @@ spec:
           - "--cluster={{inputs.parameters.cluster}}"
           - "--max-lag-seconds={{inputs.parameters.max-lag-seconds}}"
           - "--wait-seconds={{inputs.parameters.wait-seconds}}"
+          - "--accept={{inputs.parameters.accept}}"
+          - "--accept-users={{inputs.parameters.accept-users}}"
           - "--compared={{inputs.parameters.compared}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
@@ -250,6 +262,8 @@ spec:
           - name: cluster
           - name: max-lag-seconds
           - name: wait-seconds
+          - name: accept
+          - name: accept-users
           - name: compared
           - name: s3-prefix
             valueFrom:
@@ -455,6 +469,10 @@ spec:
                   value: '{{workflow.parameters.max-lag-seconds}}'
                 - name: wait-seconds
                   value: '{{workflow.parameters.wait-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: accept-users
+                  value: '{{workflow.parameters.accept-users}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
             template: switch-cut-over-preflight-run
@@ -470,6 +488,10 @@ spec:
                   value: '{{workflow.parameters.max-lag-seconds}}'
                 - name: wait-seconds
                   value: '{{workflow.parameters.wait-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: accept-users
+                  value: '{{workflow.parameters.accept-users}}'
                 - name: compared
                   value: '{{steps.cut-over-preflight.outputs.parameters.compared}}'
             template: switch-cut-over-run
@@ -561,6 +583,8 @@ spec:
           - name: cluster
           - name: max-lag-seconds
           - name: wait-seconds
+          - name: accept
+          - name: accept-users
           - name: dry-run
       outputs:
         parameters:
@@ -589,6 +613,10 @@ spec:
                   value: '{{inputs.parameters.max-lag-seconds}}'
                 - name: wait-seconds
                   value: '{{inputs.parameters.wait-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: accept-users
+                  value: '{{inputs.parameters.accept-users}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
             template: cut-over-preflight
@@ -601,6 +629,8 @@ spec:
           - name: cluster
           - name: max-lag-seconds
           - name: wait-seconds
+          - name: accept
+          - name: accept-users
           - name: compared
       retryStrategy:
         backoff:
@@ -618,6 +648,10 @@ spec:
                   value: '{{inputs.parameters.max-lag-seconds}}'
                 - name: wait-seconds
                   value: '{{inputs.parameters.wait-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: accept-users
+                  value: '{{inputs.parameters.accept-users}}'
                 - name: compared
                   value: '{{inputs.parameters.compared}}'
             template: cut-over

@@ -89,10 +89,7 @@ def choose_accounts(source: Connection, target: Connection, move: Move) -> Accou
     own = {(user, host): is_open for user, host, is_open, *_ in query(target, _USERS)}
     own = {account: is_open for account, is_open in own.items() if account not in pairs(move.accounts)}
     login, root = (query(each, "SELECT CURRENT_USER()")[0][0].rpartition("@")[0] for each in (source, target))
-    names = {user for user, _ in users}
-    patterns = (*PROVIDERS, *(PERCONA if names >= set(PERCONA[:2]) else ()))
-    names = {name for name in names if not is_internal(name) and not any(fnmatchcase(name, p) for p in patterns)}
-    names -= {login, root}
+    names = unmanaged_users({user for user, _ in users}) - {login, root}
     copied = [account for account in users if account[0] in names and account not in own]
     needed = {definer for schema, definer in query(source, _DEFINERS) if Schemas.of(move).schema(schema)}
     needed |= set(map("@".join, copied))
@@ -136,6 +133,12 @@ def choose_accounts(source: Connection, target: Connection, move: Move) -> Accou
             result.unlock.append(account)
         result.wanted[account] = [create, *(_for_target(each, settings.privileges, result, account) for each in grants)]
     return result
+
+
+def unmanaged_users(names: set[str]) -> set[str]:
+    """Return those of a server's user names that belong neither to MySQL nor to a provider or an operator."""
+    patterns = (*PROVIDERS, *(PERCONA if names >= set(PERCONA[:2]) else ()))
+    return {name for name in names if not is_internal(name) and not any(fnmatchcase(name, p) for p in patterns)}
 
 
 def _for_target(grant: str, known: Collection[str], result: Accounts, account: Account) -> str:

@@ -9,11 +9,12 @@ from pathlib import Path
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT
 from steps.cluster.migration.record import Move
-from steps.core.advice import manual, offer, submit
+from steps.core.advice import check_cluster, manual, offer, submit
 from steps.core.declare import artifact, parameter
 from steps.core.outputs import outputs_folder
 from steps.core.report.page import render
 from steps.core.report.text import wrapped
+from steps.core.report.verdict import MARKS, Outcome
 
 
 @dataclass(frozen=True)
@@ -24,8 +25,8 @@ class CutOverOutputs:
     html: Path | None = artifact("HTML report.", "report.html")
 
 
-def report(move: Move, namespace: str, details: Sequence[str] = ()) -> CutOverOutputs:
-    """Write the report, and offer the remaining steps."""
+def report(move: Move, namespace: str, details: Sequence[str] = (), failure: str = "") -> CutOverOutputs:
+    """Write the report, and offer the remaining steps. `failure` is the error of a run that opened the cluster."""
     address = f"{move.cluster}.{namespace}.svc:{ROUTER_RW_PORT}"
     result = f"{move.cluster} accepts writes at {address}, after {move.downtime:.1f} s without writes."
     advice = [
@@ -33,8 +34,19 @@ def report(move: Move, namespace: str, details: Sequence[str] = ()) -> CutOverOu
         submit("backup", "Earlier backups have locked accounts and disabled events.", cluster=move.cluster),
         *move.remove_access(namespace),
     ]
+    verdict = Outcome.PASS
+    if failure:
+        verdict = Outcome.FAIL
+        result = f"{move.cluster} was opened at {address}, but the cut-over failed. {failure}"
+        advice.insert(0, check_cluster(move.cluster))
     offer(*advice)
-    frame = {"verdict": "PASS", "mark": "✓", "sentence": result, "tiles": (), "program": version("tiphys")}
+    frame = {
+        "verdict": verdict.value,
+        "mark": MARKS[verdict],
+        "sentence": result,
+        "tiles": (),
+        "program": version("tiphys"),
+    }
     content = {"cluster": move.cluster, "namespace": namespace, "details": details, "advice": advice}
     html = outputs_folder() / "report.html"
     html.write_text(render(Path(__file__).with_name("report.html.j2"), {**frame, **content}), encoding="utf-8")

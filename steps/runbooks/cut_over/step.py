@@ -16,7 +16,8 @@ from steps.backups.loading.rows import Target
 from steps.backups.migration.accounts import Accounts, choose_accounts, copy_accounts, with_lock
 from steps.backups.migration.channel import Channel, open_channel
 from steps.backups.migration.ending import freeze, open_cluster, settle
-from steps.backups.migration.source import COUNTER, Schemas, SourceServer, is_replica, read_position
+from steps.backups.migration.other_writers import can_freeze, find_other_writers
+from steps.backups.migration.source import COUNTER, Schemas, SourceServer, read_position
 from steps.clients.mysql.connection import Connection, query
 from steps.cluster import options as shared
 from steps.cluster.locks.hold import lock_refusals
@@ -24,9 +25,9 @@ from steps.cluster.migration.record import Move, Phase, last_move, update
 from steps.cluster.migration.status import read_status
 from steps.cluster.replication_wait import wait_until_applied
 from steps.cluster.topology import read_topology
-from steps.core.advice import Risk, offer
+from steps.core.advice import Risk, check_cluster, offer, take_offered
 from steps.core.declare import option_field, parameter, step
-from steps.core.errors import StepError, Temporary
+from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.polling import poll
@@ -41,6 +42,7 @@ from steps.runbooks.cut_over.runbook import RUNBOOK
 
 QUIET_SECONDS = 2
 """Time for which a source without super_read_only must log no write, because its administrators still can."""
+MISSING_MEMBERS = "missing-members"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -53,6 +55,20 @@ class CutOverOptions(shared.RunOptions):
         default=1800,
         help="Time for you to make the source read-only, if the account in its Secret cannot.",
     )
+    accept: str | None = option_field(
+        type=shared.finding_names(MISSING_MEMBERS),
+        default=None,
+        help=f"Findings to ignore. {MISSING_MEMBERS}: switch although members are not ONLINE and were not compared.",
+    )
+    accept_users: str | None = option_field(
+        type=Text("a comma-separated list of user names", "A-Za-z0-9_$.@, -", 1000),
+        default=None,
+        help="Users of the source that read_only does not bind, but that you know will not write, separated by commas.",
+    )
+
+    @property
+    def accepted_users(self) -> list[str]:
+        return [name.strip() for name in (self.accept_users or "").split(",")]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -82,10 +98,25 @@ class PreflightOutputs:
 class CutOver(Change[CutOverOptions, CutOverOutputs]):
     declaration = RUNBOOK
     always_asks = True
-    since = comparison = instruction = ""
+    since = comparison = instruction = failure = ""
     accounts = Accounts()
 
+    def run(self) -> CutOverOutputs:
+        try:
+            return super().run()
+        except Refused:
+            raise
+        except StepError as error:
+            # If the cluster is open, replace the report and its advice, which were made without the error.
+            self.failure = str(error)
+            take_offered()
+            with suppress(StepError):
+                if (outputs := self.outputs("")).html and error.outputs:
+                    error.outputs = outputs
+            raise
+
     def plan(self) -> Plan:
+        accepted = shared.accepted_findings(self.options.accept, [MISSING_MEMBERS])
         self.since, _, text = (getattr(self.options, "compared", "") or "").partition("/")
         self.comparison = unquote(text)
         move = last_move(self.resource)
@@ -98,6 +129,10 @@ class CutOver(Change[CutOverOptions, CutOverOutputs]):
             return Plan(refusals=[f"the move is {move.phase}"], advice=[move.advice("Continue the move.")])
         if (primary := self.snapshot.topology.primary) is None or not self.snapshot.ready_routers:
             return Plan(refusals=[f"the cluster needs a primary and a Router ({self.snapshot.topology.summary()})"])
+        if not self.snapshot.topology.is_whole and MISSING_MEMBERS not in accepted:
+            reason = f"not all members are ONLINE ({self.snapshot.topology.summary()})"
+            cure = f"repair the cluster, or set accept={MISSING_MEMBERS}"
+            return Plan(refusals=[f"{reason}: {cure}"], advice=[check_cluster(self.cluster)])
         self.source = SourceServer.read(self.kube, move.secret, move.server)
         target = Target(primary.address, self.credentials)
         with open_channel(target, move) as channel:
@@ -123,24 +158,23 @@ class CutOver(Change[CutOverOptions, CutOverOutputs]):
 
     def _plan_switch(self, source: Connection, target: Connection) -> Plan:
         self.accounts = choose_accounts(source, target, self.move)
-        refusals = list(self.accounts.obstacles)
-        if is_replica(source):
-            refusals.append("the source is a replica, so it cannot stop the writes: make it the only primary")
+        others = find_other_writers(source, self.options.accepted_users)
+        refusals = [*self.accounts.obstacles, *others.obstacles]
         first = f"make {self.source} read-only, also across its restarts"
-        if not writes.can_freeze(source):
+        if not can_freeze(source):
             first = f"wait until you make {self.source} read-only"
             self.instruction = (
                 f"{self.source.credentials.user} cannot make the source read-only. After the approval, set read_only "
                 "to 1 in the provider's parameters, or run as an administrator: SET PERSIST super_read_only = ON."
             )
-            if exempt := join_names(writes.exempt_accounts(source, self.accounts)):
+            if exempt := join_names(writes.exempt_accounts(source, self.accounts, self.options.accepted_users)):
                 self.instruction += f" read_only is not enough while {exempt} can use SUPER or CONNECTION_ADMIN."
         actions = [
             first,
             "apply its last transaction, check the definitions, and copy the AUTO_INCREMENT counters and the accounts",
             "remove the channel, enable the events, and unlock the accounts, which cannot be undone",
         ]
-        warnings = list(filter(None, [self.instruction, *self.accounts.describe()]))
+        warnings = list(filter(None, [self.instruction, *others.unchecked, *self.accounts.describe()]))
         return Plan(actions=actions, refusals=refusals, warnings=warnings, seconds=self.options.wait_seconds + 3600)
 
     def describe(self, plan: Plan, heading: str) -> str:
@@ -175,6 +209,8 @@ class CutOver(Change[CutOverOptions, CutOverOutputs]):
             raise StepError("A client has changed the cluster's copy since the comparison.")
         with self.source.session() as source:
             move = move if self.instruction else freeze(kube, move, source, self.workflow)
+            # This also waits briefly for XA transactions, which can commit on a read-only server.
+            writes.require_no_other_writers(source, self.options.accepted_users)
             last = read_position(source)
             quiet = poll(0 if query(source, "SELECT @@super_read_only")[0][0] else QUIET_SECONDS, interval=0.5)
             if not channel.wait_for(last, self.options.max_lag_seconds):
@@ -187,7 +223,7 @@ class CutOver(Change[CutOverOptions, CutOverOutputs]):
                 self.accounts, move = accounts, copy_accounts(kube, move, self.primary, accounts)
             for _ in quiet:
                 writes.require_no_writes(self.source, source, schemas, last)
-            if not writes.is_read_only(source, accounts):
+            if not writes.is_read_only(source, accounts, self.options.accepted_users):
                 raise StepError("Someone has made the source writable again. If it has an operator, pause that.")
             events = sorted(event for event in theirs.enabled_events if schemas.schema(event[0]))
             return update(kube, move, phase=Phase.OPENING, events=events)
@@ -200,7 +236,7 @@ class CutOver(Change[CutOverOptions, CutOverOutputs]):
             if not (status := channel.status()).is_applying:
                 raise channel.failure(status)
             with suppress(Temporary), self.source.session() as source:  # A provider may restart the server.
-                if writes.is_read_only(source, self.accounts):
+                if writes.is_read_only(source, self.accounts, self.options.accepted_users):
                     return update(self.kube, move, frozen_at=writable_at)
                 writable_at = time.time()
         raise StepError(f"The source was not made read-only within wait-seconds. {self.instruction}")
@@ -216,7 +252,7 @@ class CutOver(Change[CutOverOptions, CutOverOutputs]):
 
     def outputs(self, summary: str) -> CutOverOutputs:
         if (move := last_move(self.kube.cluster(self.cluster))) and move.downtime:
-            return report(move, self.kube.namespace, [self.comparison, *self.accounts.describe()])
+            return report(move, self.kube.namespace, [self.comparison, *self.accounts.describe()], self.failure)
         return CutOverOutputs(0, "", summary, None)
 
     def preflight_outputs(self, decision: Decision) -> PreflightOutputs:

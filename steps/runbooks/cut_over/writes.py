@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 
 from steps.backups.migration.accounts import ROLES, Accounts
-from steps.backups.migration.source import Schemas, SourceServer, read_position, read_privileges
+from steps.backups.migration.other_writers import find_other_writers
+from steps.backups.migration.source import Schemas, SourceServer, read_position
 from steps.clients.mysql.connection import Connection, query
 from steps.cluster.migration.status import Position
 from steps.core.errors import StepError
@@ -15,24 +17,24 @@ _HARMLESS = re.compile(r"(?i)(use \S+; )?(BEGIN$|COMMIT$|FLUSH |(INSERT INTO|UPD
 """The statements of a provider's heartbeat and maintenance."""
 
 
-def can_freeze(source: Connection) -> bool:
-    """Return whether the account can make the source read-only in a way that survives a restart."""
-    may_set = read_privileges(source) & {"SUPER", "SYSTEM_VARIABLES_ADMIN"}
-    return bool(may_set and query(source, "SELECT @@persisted_globals_load")[0][0])
-
-
-def exempt_accounts(source: Connection, accounts: Accounts) -> list[str]:
+def exempt_accounts(source: Connection, accounts: Accounts, accepted_users: Collection[str] = ()) -> list[str]:
     """Return the applications' accounts that can write in spite of read_only, directly or through a role."""
     found = {"@".join(name) for name, sql in accounts.wanted.items() if any(map(_EXEMPTING.match, sql))}
     roles = query(source, ROLES)
     while more := {grantee for role, grantee in roles if role in found} - found:
         found |= more
-    return sorted(found & set(map("@".join, accounts.unlock)))
+    return sorted(found & {f"{user}@{host}" for user, host in accounts.unlock if user not in accepted_users})
 
 
-def is_read_only(source: Connection, accounts: Accounts) -> bool:
+def is_read_only(source: Connection, accounts: Accounts, accepted_users: Collection[str] = ()) -> bool:
     [(read_only, super_read_only)] = query(source, "SELECT @@read_only, @@super_read_only")
-    return bool(super_read_only or (read_only and not exempt_accounts(source, accounts)))
+    return bool(super_read_only or (read_only and not exempt_accounts(source, accounts, accepted_users)))
+
+
+def require_no_other_writers(source: Connection, accepted_users: Collection[str]) -> None:
+    """Raise StepError if something could still take a write, although the source is read-only."""
+    if obstacles := find_other_writers(source, accepted_users).obstacles:
+        raise StepError(f"The source has not stopped: {'; '.join(obstacles)}.")
 
 
 def require_no_writes(server: SourceServer, source: Connection, schemas: Schemas, since: Position) -> None:

@@ -16,6 +16,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.migration.accounts import choose_accounts, copy_accounts
 from steps.backups.migration.channel import exclusive, open_channel
 from steps.backups.migration.ending import clear_members, open_cluster
+from steps.backups.migration.other_writers import find_other_writers
 from steps.backups.migration.source import Schemas, SourceServer
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.connection import Connection, query
@@ -146,6 +147,10 @@ class Follow(MoveChange):
                     accounts = choose_accounts(source, target, self.move)
                     plan.refusals += accounts.obstacles
                     plan.warnings += accounts.describe()
+                if "SELECT" in check.privileges and options.follow:
+                    others = find_other_writers(source)
+                    plan.warnings += [f"cut-over will refuse while {each}." for each in others.obstacles]
+                    plan.warnings += others.unchecked
         except StepError as error:
             if getattr(error.__cause__, "errno", 0) in _FOREIGN_SERVER:
                 return Plan(refusals=[UNSUPPORTED])

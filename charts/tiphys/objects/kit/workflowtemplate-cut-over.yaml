@@ -26,6 +26,12 @@ spec:
       - name: wait-seconds
         description: Time for you to make the source read-only, if the account in its Secret cannot.
         value: "1800"
+      - name: accept
+        description: 'Findings to ignore. missing-members: switch although members are not ONLINE and were not compared.'
+        value: ''
+      - name: accept-users
+        description: Users of the source that read_only does not bind, but that you know will not write, separated by commas.
+        value: ''
       - name: dry-run
         description: Only compare, and show the plan. Set false to switch after an approval.
         enum:
@@ -89,6 +95,8 @@ spec:
           - "--cluster={{inputs.parameters.cluster}}"
           - "--max-lag-seconds={{inputs.parameters.max-lag-seconds}}"
           - "--wait-seconds={{inputs.parameters.wait-seconds}}"
+          - "--accept={{inputs.parameters.accept}}"
+          - "--accept-users={{inputs.parameters.accept-users}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
@@ -133,6 +141,8 @@ spec:
           - name: cluster
           - name: max-lag-seconds
           - name: wait-seconds
+          - name: accept
+          - name: accept-users
           - name: dry-run
       outputs:
         parameters:
@@ -197,6 +207,8 @@ spec:
           - "--cluster={{inputs.parameters.cluster}}"
           - "--max-lag-seconds={{inputs.parameters.max-lag-seconds}}"
           - "--wait-seconds={{inputs.parameters.wait-seconds}}"
+          - "--accept={{inputs.parameters.accept}}"
+          - "--accept-users={{inputs.parameters.accept-users}}"
           - "--compared={{inputs.parameters.compared}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
@@ -251,6 +263,8 @@ spec:
           - name: cluster
           - name: max-lag-seconds
           - name: wait-seconds
+          - name: accept
+          - name: accept-users
           - name: compared
           - name: s3-prefix
             valueFrom:
@@ -456,6 +470,10 @@ spec:
                   value: '{{workflow.parameters.max-lag-seconds}}'
                 - name: wait-seconds
                   value: '{{workflow.parameters.wait-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: accept-users
+                  value: '{{workflow.parameters.accept-users}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
             template: switch-cut-over-preflight-run
@@ -471,6 +489,10 @@ spec:
                   value: '{{workflow.parameters.max-lag-seconds}}'
                 - name: wait-seconds
                   value: '{{workflow.parameters.wait-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: accept-users
+                  value: '{{workflow.parameters.accept-users}}'
                 - name: compared
                   value: '{{steps.cut-over-preflight.outputs.parameters.compared}}'
             template: switch-cut-over-run
@@ -562,6 +584,8 @@ spec:
           - name: cluster
           - name: max-lag-seconds
           - name: wait-seconds
+          - name: accept
+          - name: accept-users
           - name: dry-run
       outputs:
         parameters:
@@ -590,6 +614,10 @@ spec:
                   value: '{{inputs.parameters.max-lag-seconds}}'
                 - name: wait-seconds
                   value: '{{inputs.parameters.wait-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: accept-users
+                  value: '{{inputs.parameters.accept-users}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
             template: cut-over-preflight
@@ -602,6 +630,8 @@ spec:
           - name: cluster
           - name: max-lag-seconds
           - name: wait-seconds
+          - name: accept
+          - name: accept-users
           - name: compared
       retryStrategy:
         backoff:
@@ -619,6 +649,10 @@ spec:
                   value: '{{inputs.parameters.max-lag-seconds}}'
                 - name: wait-seconds
                   value: '{{inputs.parameters.wait-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: accept-users
+                  value: '{{inputs.parameters.accept-users}}'
                 - name: compared
                   value: '{{inputs.parameters.compared}}'
             template: cut-over

@@ -1,6 +1,7 @@
 """Tests of cut-over with a real source and a group of one."""
 
 import re
+from contextlib import ExitStack
 
 import pytest
 
@@ -14,7 +15,7 @@ from steps.runbooks.cut_over import comparison, step
 from steps.runbooks.reap.step import reap
 from tests.help import PROJECT
 from tests.help.mysql.group import ROOT
-from tests.help.mysql.moving_shop import imitate_rds, restart, sql
+from tests.help.mysql.moving_shop import MOVER, imitate_rds, restart, sql
 from tests.help.runbooks.moves import can_write, compare, follow, interrupted, kill_after, migrate, switch
 from tests.help.suite.selection import soak_but
 from tests.help.waiting import eventually
@@ -163,7 +164,12 @@ def test_replica_and_new_table_without_a_key_are_refused(sides):
     sql(sides.source, "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1'", "START REPLICA SQL_THREAD")
     with pytest.raises(Refused, match="the source is a replica"):
         compare()
-    sql(sides.source, "STOP REPLICA", "RESET REPLICA ALL", "CREATE TABLE shop.keyless (n INT)")
+    sql(sides.source, "STOP REPLICA")
+    assert "cut-over will refuse while the source is a replica with" in " ".join(migrate(dry_run=True).summary.split())
+    with pytest.raises(Refused, match="stopped channel ''") as refused:
+        compare()
+    cure = re.search(r"on the source: ([^.]*)", str(refused.value))[1]
+    sql(sides.source, cure, "CREATE TABLE shop.keyless (n INT)")
     with pytest.raises(Refused, match="`keyless` needs InnoDB and a primary key"):
         compare()
 
@@ -219,3 +225,48 @@ def test_source_that_a_person_makes_read_only_must_really_have_stopped(sides, mo
     assert not can_write(sides.target)
     sql(sides.source, re.search(r"administrator: ([^.]*)", str(failed.value))[1])
     assert switch().address and can_write(sides.target)
+
+
+def test_xa_transaction_stops_the_cut_over_until_it_has_ended(sides, monkeypatch):
+    begin = ("XA START 'x'", "INSERT INTO shop.fixed VALUES (7, 7)", "XA END 'x'")
+    with session(sides.source.address, 3306, ROOT) as client:
+        after_first_call(monkeypatch, step, "copy_accounts", lambda: [query(client, each) for each in begin])
+        with pytest.raises(StepError, match="has not stopped: the source has 1 open XA transaction"):
+            switch()
+        query(client, "XA PREPARE 'x'")
+    assert_follows(sides)
+    with pytest.raises(Refused, match="1 prepared XA transaction"):
+        compare()
+    sql(sides.source, "XA COMMIT 'x'", "REVOKE XA_RECOVER_ADMIN ON *.* FROM mover")
+    assert "XA transactions were not checked" in " ".join(compare().summary.split())
+    assert "PASS" in switch().html.read_text() and sql(sides.target, "SELECT value FROM shop.fixed WHERE id = 7")
+
+
+@pytest.mark.variation
+def test_sessions_that_read_only_does_not_bind_are_refused_unless_accepted(sides):
+    imitate_rds(sides.source)
+    provider = Credentials("azure_superuser", "secret")
+    sql(sides.source, "CREATE USER azure_superuser IDENTIFIED BY 'secret'", "GRANT SUPER ON *.* TO azure_superuser")
+    sql(sides.source, "GRANT CONNECTION_ADMIN ON *.* TO rds_superuser_role", "SET GLOBAL read_only = 1")
+    with ExitStack() as stack:
+        stack.enter_context(session(sides.source.address, 3306, provider))
+        assert compare().summary
+        for login in (ROOT, MOVER):
+            stack.enter_context(session(sides.source.address, 3306, login))
+        with pytest.raises(Refused, match="set accept-users=mover,root for"):
+            compare()
+        assert switch(accept_users="mover, root").address
+
+
+@pytest.mark.variation
+def test_missing_member_needs_an_acceptance_and_a_failed_verification_is_reported(sides, monkeypatch, request):
+    sides.kube.patch_cluster("demo", {"spec": {"instances": 2}})
+    request.addfinalizer(lambda: sides.kube.patch_cluster("demo", {"spec": {"instances": 1}}))
+    with pytest.raises(Refused, match="not all members are ONLINE .* accept=missing-members"):
+        compare()
+    after_first_call(monkeypatch, step, "open_cluster", lambda: sql(sides.target, "ALTER USER app ACCOUNT LOCK"))
+    with pytest.raises(StepError, match="still has a locked account") as failed:
+        switch(accept="missing-members")
+    page = failed.value.outputs.html.read_text()
+    assert "FAIL" in page and ">PASS" not in page and "still has a locked account" in page
+    assert "the cut-over failed" in " ".join(failed.value.outputs.summary.split())

@@ -1,0 +1,119 @@
+"""Finds what could still take a write after the source has become read-only. The cluster would lack that write."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass
+
+import mysql.connector
+from mysql.connector import errorcode
+
+from steps.backups.migration.accounts import ROLES, unmanaged_users
+from steps.backups.migration.source import is_replica, read_privileges
+from steps.clients.mysql.connection import Connection, query
+from steps.core.polling import poll
+from steps.core.report.text import counted, join_names
+
+PASSING_SECONDS = 2
+"""A session or a prepared transaction counts only if it lasts this long. Many end by themselves at once."""
+
+_CHANNELS = "SELECT CAST(channel_name AS CHAR) FROM mysql.slave_master_info WHERE host NOT IN ('', '<NULL>')"
+_UNBOUND_ACCOUNTS = """
+SELECT CONCAT(user, '@', host) FROM mysql.user WHERE super_priv = 'Y'
+UNION SELECT CONCAT(user, '@', host) FROM mysql.global_grants WHERE priv = 'CONNECTION_ADMIN'
+"""
+_OPEN_XA = """
+SELECT thread_id, event_id FROM performance_schema.events_transactions_current
+WHERE state = 'ACTIVE' AND xa_state IN ('ACTIVE', 'IDLE')
+"""
+_SESSIONS = """
+SELECT id, user FROM information_schema.processlist
+WHERE id <> CONNECTION_ID() AND command NOT LIKE 'Binlog Dump%'
+"""
+
+
+@dataclass(frozen=True)
+class OtherWriters:
+    """The result of the checks.
+
+    Attributes:
+        obstacles: Each thing that could take a write, with its cure.
+        unchecked: A sentence for each check that was not possible.
+    """
+
+    obstacles: tuple[str, ...]
+    unchecked: tuple[str, ...]
+
+
+def can_freeze(source: Connection) -> bool:
+    """Return whether the account can make the source read-only in a way that survives a restart."""
+    may_set = read_privileges(source) & {"SUPER", "SYSTEM_VARIABLES_ADMIN"}
+    return bool(may_set and query(source, "SELECT @@persisted_globals_load")[0][0])
+
+
+def find_other_writers(source: Connection, accepted_users: Collection[str] = ()) -> OtherWriters:
+    """Check the source, without changing it. `accepted_users` may keep sessions that `read_only` does not bind."""
+    obstacles, unchecked = list(_other_servers(source)), []
+    # An XA transaction that has written can be prepared and committed even with super_read_only.
+    # Read the open ones first, so that one that is prepared meanwhile is not missed.
+    if unprepared := _lasting(lambda: set(query(source, _OPEN_XA))):
+        transactions = counted(len(unprepared), "open XA transaction")
+        obstacles.append(f"the source has {transactions}: let the application end each one")
+    if not query(source, "SELECT @@performance_schema")[0][0]:
+        unchecked.append("Open XA transactions were not checked, because performance_schema is off.")
+    try:
+        prepared = _lasting(lambda: set(query(source, "XA RECOVER CONVERT XID")))
+    except mysql.connector.Error as error:
+        if error.errno not in (errorcode.ER_XAER_RMERR, errorcode.ER_SPECIFIC_ACCESS_DENIED_ERROR):
+            raise
+        unchecked.append(
+            "Prepared XA transactions were not checked, because the account lacks XA_RECOVER_ADMIN. The cluster would "
+            "lack one that commits after the cut-over."
+        )
+    else:
+        if prepared:
+            transactions = counted(len(prepared), "prepared XA transaction")
+            obstacles.append(f"the source has {transactions}: commit or roll back each one that XA RECOVER lists")
+    is_super_read_only = query(source, "SELECT @@super_read_only")[0][0]
+    if not (is_super_read_only or can_freeze(source)) and (users := _unbound_users(source) - set(accepted_users)):
+        obstacles.append(
+            f"read_only does not stop the sessions of {join_names(sorted(users))}: disconnect them, or if they do not "
+            f"write, set accept-users={','.join(sorted(users))} for cut-over"
+        )
+    return OtherWriters(tuple(obstacles), tuple(unchecked))
+
+
+def _other_servers(source: Connection) -> Iterator[str]:
+    nodes = dict(query(source, "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_size'")).get("wsrep_cluster_size", 0)
+    if int(nodes) > 1:
+        yield f"the source is one of {nodes} Galera nodes, and the others would go on taking writes: shut them down"
+    channels = [name for (name,) in query(source, _CHANNELS) if not name.startswith("group_replication")]
+    if is_replica(source):
+        yield "the source is a replica, so it cannot stop the writes: make it the only primary"
+    elif channels:
+        yield (
+            f"the source is a replica with the stopped channel {join_names([repr(name) for name in channels])}, whose "
+            "primary may still take writes: if it does not, run on the source: RESET REPLICA ALL"
+        )
+
+
+def _unbound_users(source: Connection) -> set[str]:
+    """Return the users with a session that can write in spite of `read_only`, except for those of the provider."""
+    accounts = {name for (name,) in query(source, _UNBOUND_ACCOUNTS)}
+    roles = query(source, ROLES)
+    while more := {grantee for role, grantee in roles if role in accounts} - accounts:
+        accounts |= more
+    all_users = {user for (user,) in query(source, "SELECT CAST(user AS CHAR) FROM mysql.user")}
+    users = unmanaged_users(all_users) & {name.rpartition("@")[0] for name in accounts}
+    sessions = _lasting(lambda: {session for session in query(source, _SESSIONS) if session[1] in users})
+    return {user for _, user in sessions}
+
+
+def _lasting(read: Callable[[], set[tuple[str, ...]]]) -> set[tuple[str, ...]]:
+    """Return the rows that `read` keeps returning for `PASSING_SECONDS`."""
+    rows = read()
+    for _ in poll(PASSING_SECONDS, interval=0.1):
+        if not rows:
+            break
+        rows &= read()
+    return rows
