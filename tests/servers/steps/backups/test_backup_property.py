@@ -256,7 +256,7 @@ def regression_backup(connection: Any, bucket: Bucket) -> Iterator[tuple[S3Sourc
     clear(connection)
 
 
-@pytest.mark.variation
+@pytest.mark.quick_cases("ENUM error value and labels that the collation equates with zero")
 @pytest.mark.parametrize("name", REGRESSIONS)
 def test_regression_table_round_trips(
     connection: Any, regression_backup: tuple[S3Source, list[Any]], name: str
