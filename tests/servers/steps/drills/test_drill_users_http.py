@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import socket
 import ssl
 import struct
@@ -23,6 +24,15 @@ from tests.help.waiting import eventually
 GOOD = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
 Answer = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
+
+pytestmark = pytest.mark.filterwarnings("ignore:unclosed:ResourceWarning")
+
+
+@pytest.fixture(autouse=True)
+def collect_closing_connections():
+    """The clients do not wait for connections that are still closing. Keep their warnings from failing a later test."""
+    yield
+    gc.collect()
 
 
 def responds(data: bytes) -> Answer:
