@@ -141,6 +141,15 @@ def unmanaged_users(names: set[str]) -> set[str]:
     return {name for name in names if not is_internal(name) and not any(fnmatchcase(name, p) for p in patterns)}
 
 
+def with_grantees(source: Connection, accounts: set[str]) -> set[str]:
+    """Return `accounts` and all accounts that have one of them as a role, directly or through other roles."""
+    found = set(accounts)
+    roles = query(source, ROLES)
+    while more := {grantee for role, grantee in roles if role in found} - found:
+        found |= more
+    return found
+
+
 def _for_target(grant: str, known: Collection[str], result: Accounts, account: Account) -> str:
     """Replace or remove the global privileges that the cluster does not have."""
     found = re.fullmatch(r"GRANT ([\w, ]+)( ON \*\.\* TO .*)", grant, re.DOTALL)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 import mysql.connector
 from mysql.connector import errorcode
 
-from steps.backups.migration.accounts import ROLES, unmanaged_users
+from steps.backups.migration.accounts import unmanaged_users, with_grantees
 from steps.backups.migration.source import is_replica, read_privileges
 from steps.clients.mysql.connection import Connection, query
 from steps.core.polling import poll
@@ -99,10 +99,7 @@ def _other_servers(source: Connection) -> Iterator[str]:
 
 def _unbound_users(source: Connection) -> set[str]:
     """Return the users with a session that can write in spite of `read_only`, except for those of the provider."""
-    accounts = {name for (name,) in query(source, _UNBOUND_ACCOUNTS)}
-    roles = query(source, ROLES)
-    while more := {grantee for role, grantee in roles if role in accounts} - accounts:
-        accounts |= more
+    accounts = with_grantees(source, {name for (name,) in query(source, _UNBOUND_ACCOUNTS)})
     all_users = {user for (user,) in query(source, "SELECT CAST(user AS CHAR) FROM mysql.user")}
     users = unmanaged_users(all_users) & {name.rpartition("@")[0] for name in accounts}
     sessions = _lasting(lambda: {session for session in query(source, _SESSIONS) if session[1] in users})

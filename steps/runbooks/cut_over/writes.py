@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 
-from steps.backups.migration.accounts import ROLES, Accounts
+from steps.backups.migration.accounts import Accounts, with_grantees
 from steps.backups.migration.other_writers import find_other_writers
 from steps.backups.migration.source import Schemas, SourceServer, read_position
 from steps.clients.mysql.connection import Connection, query
@@ -19,10 +19,8 @@ _HARMLESS = re.compile(r"(?i)(use \S+; )?(BEGIN$|COMMIT$|FLUSH |(INSERT INTO|UPD
 
 def exempt_accounts(source: Connection, accounts: Accounts, accepted_users: Collection[str] = ()) -> list[str]:
     """Return the applications' accounts that can write in spite of read_only, directly or through a role."""
-    found = {"@".join(name) for name, sql in accounts.wanted.items() if any(map(_EXEMPTING.match, sql))}
-    roles = query(source, ROLES)
-    while more := {grantee for role, grantee in roles if role in found} - found:
-        found |= more
+    granted = {"@".join(name) for name, sql in accounts.wanted.items() if any(map(_EXEMPTING.match, sql))}
+    found = with_grantees(source, granted)
     return sorted(found & {f"{user}@{host}" for user, host in accounts.unlock if user not in accepted_users})
 
 
