@@ -267,6 +267,7 @@
     tiphys.dev/comparison-progress: An annotation with the progress of `compare-members`, from which a retry continues.
     tiphys.dev/different-rows: An annotation with the servers in which `compare-members` found different rows.
     tiphys.dev/diverged-backup: An annotation of an empty Secret that records the last backup of a diverged member.
+    tiphys.dev/enabled-events: An annotation with digests of the scheduled events that a run must enable on a new primary.
     tiphys.dev/game-day-uid: An annotation with the UID of the game day that started a drill.
     tiphys.dev/binlog-backup: A label that all attempts at the same base backup of a binlog archive share.
 

@@ -115,6 +115,11 @@ class Declaration:
         return bool(self.changes) or self.approval or disrupts
 
     @property
+    def moves_primary(self) -> bool:
+        """Whether a run or its rollback can make another member the primary."""
+        return bool(set(self.disruptions.values()) - {Disruption.NONE, Disruption.CREATE})
+
+    @property
     def joins_members(self) -> bool:
         """Whether a run or its rollback can make a member join. A repair, which changes data, needs no restart."""
         effects = set(self.disruptions.values()) - {Disruption.NONE}

@@ -18,6 +18,7 @@ from dataclasses import asdict, fields
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, SERVER_PORT, require_verified_router, session
 from steps.cluster import ledger as ledger_table
 from steps.cluster.client import Kube
+from steps.cluster.events.handover import keeping_events
 from steps.cluster.join_guard import guarding_joins
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.hold import acquire_lock
@@ -155,7 +156,11 @@ class Drill:
         )
         self._heartbeat = Heartbeat(self._clock)
         self._switch = KillSwitch(context.kube)
-        with short_switch_interval(), guarding_joins(context.kube, facts.cluster):
+        with (
+            short_switch_interval(),
+            guarding_joins(context.kube, facts.cluster),
+            keeping_events(context.kube, facts.cluster, seconds=0),
+        ):
             self._heartbeat.start()
             self._switch.start()
             try:

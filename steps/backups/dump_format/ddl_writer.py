@@ -215,38 +215,47 @@ def schema(
     procedures: Sequence[str] = (),
     libraries: Sequence[str] = (),
     enabled: frozenset[str] = frozenset(),
+    disabled: frozenset[str] = frozenset(),
 ) -> str:
     """Return the SQL that creates a schema and the named events, routines and libraries.
 
     Args:
-        enabled: Events that are enabled on the primary. A secondary shows them as ``DISABLE ON REPLICA``.
+        enabled: Events that the application has enabled. A secondary shows them as ``DISABLE ON REPLICA``.
+        disabled: Events that it has disabled. A secondary shows them in the same way.
     """
     query(connection, f"USE {quoted(name)}")
     created = _show_create(connection, f"SHOW CREATE DATABASE IF NOT EXISTS {quoted(name)}")["Create Database"]
     text = f"{header.of(database=name)}{_title(f'Current Database: {name}')}{created};\n\nUSE {quoted(name)};\n"
-    text += _libraries(connection, name, libraries) + _events(connection, name, events, enabled)
+    text += _libraries(connection, name, libraries) + _events(connection, name, events, enabled, disabled)
     return text + _routines(connection, name, functions, procedures) + "\n"
 
 
 def schema_files(
-    connection: Connection, header: Header, info: SchemaInfo, enabled: frozenset[str], *, multifile: bool
+    connection: Connection,
+    header: Header,
+    info: SchemaInfo,
+    enabled: frozenset[str],
+    *,
+    multifile: bool,
+    disabled: frozenset[str] = frozenset(),
 ) -> dict[str, str]:
     """Return the content of a schema's SQL files, by file name suffix.
 
     Args:
-        enabled: Events that are enabled on the primary.
+        enabled: Events that the application has enabled.
         multifile: Whether to put libraries, events and routines in separate files. Routines can use libraries from any
             schema, so a loader must create the libraries of all schemas first.
+        disabled: Events that the application has disabled.
     """
     name, events, libraries = info.name, info.events, info.libraries
     routines = {"functions": info.functions, "procedures": info.procedures}
     if not multifile:
-        return {"sql": schema(connection, header, name, events=events, enabled=enabled, **routines)}
+        return {"sql": schema(connection, header, name, events=events, enabled=enabled, disabled=disabled, **routines)}
     head = header.of(database=name)
     return {
         "sql": schema(connection, header, name),
         "libraries.sql": head + _libraries(connection, name, libraries),
-        "events.sql": head + _events(connection, name, events, enabled),
+        "events.sql": head + _events(connection, name, events, enabled, disabled),
         "routines.sql": head + _routines(connection, name, **routines),
     }
 
@@ -269,7 +278,9 @@ def _libraries(connection: Connection, schema: str, names: Sequence[str]) -> str
     return text
 
 
-def _events(connection: Connection, schema: str, names: Sequence[str], enabled: frozenset[str]) -> str:
+def _events(
+    connection: Connection, schema: str, names: Sequence[str], enabled: frozenset[str], disabled: frozenset[str]
+) -> str:
     if not names:
         return ""
     text = _heading("events", schema) + "/*!50106 SET @save_time_zone= @@TIME_ZONE */ ;\n"
@@ -277,9 +288,9 @@ def _events(connection: Connection, schema: str, names: Sequence[str], enabled: 
         row = _show_program(connection, "Event", event)
         body = _definition(row, "Create Event", f"event {schema}.{event}")
         body = body.replace(" EVENT ", " EVENT IF NOT EXISTS ", 1)
-        if event in enabled:
-            # A secondary shows every event as disabled, so write the status that the event has on the primary.
-            body = body.replace(" DISABLE ON REPLICA ", " ENABLE ", 1)
+        if event in enabled or event in disabled:
+            status = "ENABLE" if event in enabled else "DISABLE"
+            body = body.replace(" PRESERVE DISABLE ON REPLICA ", f" PRESERVE {status} ", 1)
         before, after = _session_settings(connection, schema, row, ";;")
         full = f"event {quoted(schema)}.{quoted(event)}"
         text += (

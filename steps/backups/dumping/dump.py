@@ -56,7 +56,7 @@ class DumpOptions:
     Attributes:
         pod: Pod of the source server.
         selection: Schemas and tables to dump.
-        enabled_events: Events that are enabled on the primary, as (schema, name).
+        enabled_events: Events that the application has enabled, as (schema, name).
         bytes_per_chunk: Approximate chunk size before compression.
         keyring: Encryption keys, or None for an unencrypted backup.
         pace: Called with the size of each block of rows. It may sleep to limit the rate.
@@ -66,6 +66,7 @@ class DumpOptions:
         allow_ddl: Whether to release the instance lock once the definitions are written. DDL on a table that is still
             to be read then raises `SnapshotLost`.
         diverged: Whether the cluster's members have different data.
+        disabled_events: Events that the application has disabled.
     """
 
     name: str
@@ -83,6 +84,7 @@ class DumpOptions:
     cluster_spec: dict[str, Any] | None = None
     allow_ddl: bool = False
     diverged: bool = False
+    disabled_events: frozenset[tuple[str, str]] = frozenset()
 
 
 def write_backup(bucket: Bucket, moment: Snapshot, order: DumpOptions) -> Manifest:
@@ -262,7 +264,8 @@ def _write_schema(
     )
     files.put(f"{base}.json", metadata.dump())
     enabled = frozenset(event for owner, event in options.enabled_events if owner == name)
-    texts = ddl_writer.schema_files(connection, header, schema, enabled, multifile=multifile)
+    disabled = frozenset(event for owner, event in options.disabled_events if owner == name)
+    texts = ddl_writer.schema_files(connection, header, schema, enabled, multifile=multifile, disabled=disabled)
     for suffix, text in texts.items():
         files.put(f"{base}.{suffix}", text.encode())
     for table in schema.tables:

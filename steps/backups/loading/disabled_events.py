@@ -13,7 +13,8 @@ from steps.backups.catalog.foreign_dumps import log_disabled_events
 from steps.backups.dump_format.ddl_reader import statements
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading.rows import Target
-from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, unquoted
+from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, unquoted
+from steps.cluster.events.status import DISABLED, Event, set_status
 from steps.cluster.restores.recovery import RecoveryState
 from steps.core.log import log
 
@@ -49,7 +50,8 @@ def disable_events(connection: Connection, target: Target, state: RecoveryState)
 
     Call this during a recovery, while the event scheduler is still off.
     """
-    enabled = [row for row in read_events(connection) if row[2] == "ENABLED"]
+    # After a failover, another member may hold an event as enabled, and a repair would then enable it.
+    enabled = [row for row in read_events(connection) if row[2] != DISABLED]
     state.disabled = sorted({*state.disabled, *(f"{schema}.{name}" for schema, name, *_ in enabled)})
     state.save(connection)
     for event in enabled:
@@ -65,14 +67,8 @@ def read_events(connection: Connection) -> list[tuple[Any, ...]]:
 
 def alter_event(target: Target, event: tuple[Any, ...], status: str) -> None:
     """Set an event's status to ENABLE or DISABLE. `event` is a row returned by `read_events`."""
-    schema, name, _, definer, character_set, collation = event
-    # Keep the event's definer and character set, which ALTER EVENT would otherwise take from this session.
-    user, _, host = definer.rpartition("@")
-    sql = f"ALTER DEFINER = {quoted(user)}@{quoted(host)} EVENT {quoted(schema)}.{quoted(name)} {status}"
     with target.session() as session:
-        ((encoded,),) = query(session, f"SELECT HEX(CONVERT(%s USING {quoted(character_set)}))", [sql])
-        query(session, "SET character_set_client = %s, collation_connection = %s", [character_set, collation])
-        session.cmd_query(bytes.fromhex(encoded))
+        set_status(session, Event(*event), status)
 
 
 def list_disabled(connection: Connection, state: RecoveryState) -> str:

@@ -32,6 +32,11 @@ configured value.
 """
 
 
+def may_differ(variable: str) -> bool:
+    """Return whether it is normal for the members to have different values of a variable."""
+    return variable in _AUTOSIZED or bool(_PER_MEMBER.fullmatch(variable))
+
+
 def judge_members_settings(servers: Sequence[Server]) -> list[Finding]:
     """Compare the members' settings with each other."""
     responding = answering(servers)
@@ -39,7 +44,7 @@ def judge_members_settings(servers: Sequence[Server]) -> list[Finding]:
         return []
     names = set.intersection(*(set(server.settings) for server in responding))
     differences = []
-    for name in sorted(variable for variable in names - _AUTOSIZED if not _PER_MEMBER.fullmatch(variable)):
+    for name in sorted(variable for variable in names if not may_differ(variable)):
         values = {server.pod: server.settings[name] for server in responding}
         if len(set(values.values())) > 1:
             differences.append(f"{name}: {_describe_values(values)}")

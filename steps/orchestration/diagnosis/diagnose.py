@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from steps.backups.status.divergence import diverged_findings
 from steps.cluster.client import Kube
 from steps.cluster.divergence import MemberComparison, compare_members
+from steps.cluster.health.events import check_events
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, advice_of
 from steps.cluster.health.members import judge_saturation
 from steps.cluster.health.read_facts import read_errant
@@ -82,11 +83,13 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
         *causes.blocked_primary(survey, namespace),
     ]
     lockouts, clones, diverged = causes.lockouts(survey, cluster), causes.clones(survey, namespace), []
+    events: list[Finding] = []
     errant, comparison = None, MemberComparison(skipped=["all members, because of the incident"])
     # A server that is down does not block the queries on the others.
     if snapshot.topology.quorum and all(each.check == "memory" for each in obstacles):
         errant = read_errant(snapshot, credentials, timeout)
         comparison = compare_members(snapshot.topology, credentials)
+        events = check_events(snapshot, credentials, namespace, timeout)
         diverged = [causes.conflict(cluster.name, pod) for pod in resources.conflicting]
         diverged += diverged_findings(kube, snapshot, credentials, errant or {}, comparison, resources.conflicting)
     plan = make_plan(survey, Request())
@@ -104,5 +107,5 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
         new_volume_advice(cluster, resources.deleted_claims, plan.source, "A deleted claim needs a rebuild."),
     )
     found = [*obstacles, *lockouts, *(secret if login.is_operator else []), *clones, *diverged]
-    found += [*resources.warnings, *causes.broken_channels(survey)]
+    found += [*resources.warnings, *causes.broken_channels(survey), *events]
     return Diagnosis(found, next(filter(None, stages), []), errant, comparison)

@@ -12,7 +12,7 @@ from steps.core.advice import CLAIMS, Advice, Risk, check_cluster, manual
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.parameters import as_text
-from steps.core.runbook import Declaration, Disruption, declarations
+from steps.core.runbook import Declaration, declarations
 from steps.core.threads import start_daemon
 from steps.orchestration.manifest import arguments_of
 
@@ -49,7 +49,7 @@ def _real_run(kube: client.Kube, runbook: str, declaration: Declaration | None) 
     reason, risk = "The dry run found no obstacle.", Risk.NONE
     if declaration is None or "data" in declaration.changes or not declaration.needs_approval:
         reason, risk = f"{reason} Anything that its plan deletes or replaces is lost.", Risk.DATA_LOSS
-    elif set(declaration.disruptions.values()) - {Disruption.NONE, Disruption.CREATE}:
+    elif declaration.moves_primary:
         risk = Risk.DOWNTIME
     advice = Advice(reason=reason, risk=risk, runbook=runbook, parameters=parameters)
     if claims := [name for name in CLAIMS if parameters.get(name, "") not in ("", "false")]:

@@ -21,6 +21,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
+from steps.cluster.events.handover import keeping_events
 from steps.cluster.join_guard import guarding_joins
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
@@ -30,6 +31,7 @@ from steps.cluster.policy import approved_plan, protection
 from steps.cluster.policy.auto_repair import CURES, RepairPolicy
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.policy.production import is_production, is_protected
+from steps.cluster.primary_state import primary_state_warnings
 from steps.cluster.resource import Cluster
 from steps.cluster.restarts.soundness import warn_of_unsound_members
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
@@ -39,7 +41,7 @@ from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.outputs import reporting_unchanged
 from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
-from steps.core.runbook import Declaration, Disruption
+from steps.core.runbook import Declaration
 from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 from steps.orchestration.auto_repair.permission import automatic_refusals, is_automatic
 
@@ -251,7 +253,7 @@ class Change(ABC, Generic[Options, Outputs]):
         if plan.text:
             return f"{heading} {plan.text}".lstrip()
         actions = numbered(plan.actions or ["do nothing"])
-        warnings = [line for warning in plan.warnings for line in wrapped(f"warning: {warning}")]
+        warnings = _warning_lines(plan.warnings)
         return "\n".join([f"{heading} On cluster {self.cluster} this would:".lstrip(), *actions, *warnings])
 
     def observe(self) -> AbstractContextManager[object]:
@@ -273,9 +275,18 @@ class Change(ABC, Generic[Options, Outputs]):
                 reasons, advice = move_refusals(self.resource, changes_data="data" in self.declaration.changes)
                 plan.refusals += reasons
                 plan.advice = [*advice, *plan.advice]
+            if not (plan.nothing_to_do or plan.refusals):
+                _add_warnings(plan, self._primary_state_warnings())
         for warning in plan.warnings:
             log("warning-given", message=warning)
         return plan
+
+    def _primary_state_warnings(self) -> list[str]:
+        is_repair = "data" in self.declaration.changes
+        if self.declaration.moves_primary and not is_repair:
+            with suppress(StepError):  # The runbook's own plan decides whether the members are fit for the change.
+                return primary_state_warnings(self.snapshot.topology, self.credentials)
+        return []
 
     def _request_approval(self, plan: Plan) -> str:
         """Record what the approval will cover, and return the text that shows it."""
@@ -285,8 +296,7 @@ class Change(ABC, Generic[Options, Outputs]):
     def disturbs_move(self) -> bool:
         """Return whether the planned change must wait for a move from another server. A repair never has to."""
         rules = self.declaration
-        disrupts = set(rules.disruptions.values()) - {Disruption.NONE, Disruption.CREATE}
-        if rules.during_move or not (disrupts or "data" in rules.changes) or not active_move(self.resource):
+        if rules.during_move or not (rules.moves_primary or "data" in rules.changes) or not active_move(self.resource):
             return False
         return not rules.cures or self.snapshot.topology.is_whole
 
@@ -309,6 +319,8 @@ class Change(ABC, Generic[Options, Outputs]):
         with self._locked(plan), ExitStack() as stack:
             if self.declaration.joins_members:
                 stack.enter_context(guarding_joins(self.kube, self.cluster))
+            if self.declaration.moves_primary:
+                stack.enter_context(keeping_events(self.kube, self.cluster, must_succeed=True))
             if self.interrupted and (failure := self.interrupted.previous_state.get(FAILURE)):
                 raise StepError(self.after_failure(str(failure)))
             try:
@@ -359,6 +371,16 @@ class Change(ABC, Generic[Options, Outputs]):
         except StepError as error:
             self.held.keep()
             return f"{failure} The rollback is incomplete, and the exit handler or reap will continue it: {error}"
+
+
+def _warning_lines(warnings: Sequence[str]) -> list[str]:
+    return [line for warning in warnings for line in wrapped(f"warning: {warning}")]
+
+
+def _add_warnings(plan: Plan, warnings: Sequence[str]) -> None:
+    plan.warnings = [*plan.warnings, *warnings]
+    if plan.text:
+        plan.text = "\n".join([plan.text, *_warning_lines(warnings)])
 
 
 def _scope(plan: Plan) -> Collection[str]:

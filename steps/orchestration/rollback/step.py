@@ -13,6 +13,7 @@ from steps.clients.mysql.connection import Connection
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
+from steps.cluster.events.handover import keeping_events, resume_events
 from steps.cluster.join_guard import guarding_joins
 from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.cluster_lock import ClusterLock
@@ -50,6 +51,8 @@ def roll_back_run(namespace: str, cluster: str, workflow: str, keep_ledger: bool
         log("undo-skipped", why=f"workflow {lock.workflow!r} holds the cluster lock")
     elif resource is not None and lock is not None:
         roll_back(kube, resource, lock)
+    elif resource is not None:
+        resume_events(kube, cluster)
     if (entry := journal.find(kube, workflow)) is not None:
         roll_back_entry(kube, entry)
     if resource is None:
@@ -91,7 +94,10 @@ def roll_back_entry(kube: Kube, entry: Entry) -> None:
 def _revert_changes(kube: Kube, name: str, lock: ClusterLock) -> None:
     """Roll back a run's changes to Kubernetes resources. The InnoDBCluster may already have been deleted."""
     runbook = lock_owner(lock.operation)
-    with guarding_joins(kube, name) if runbook is None or runbook.joins_members else nullcontext():
+    with (
+        guarding_joins(kube, name) if runbook is None or runbook.joins_members else nullcontext(),
+        keeping_events(kube, name) if runbook is None or runbook.moves_primary else nullcontext(),
+    ):
         if custom.MARK in lock.previous_state:
             custom.roll_back(kube, name, lock)
         elif runbook is None:

@@ -15,7 +15,7 @@ from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.manifest import PHYSICAL, Manifest
 from steps.backups.dump_format.histograms import read_histograms
 from steps.backups.dump_format.row_reader import SESSION_SQL
-from steps.backups.dump_format.server_schema import Selection, read_enabled_events
+from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source_settings import read_settings
 from steps.backups.dumping.dump import DumpOptions, write_backup
 from steps.backups.dumping.memory import BYTES_PER_CHUNK, MEMORY_MIB, plan_memory
@@ -33,6 +33,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.credentials import root_credentials
 from steps.cluster.divergence import as_member, compare_members
+from steps.cluster.events.status import ENABLED, read_group_events
 from steps.cluster.health.read_facts import read_errant
 from steps.cluster.operator.accounts import names_in_secrets
 from steps.cluster.policy.declared import with_declared
@@ -313,9 +314,10 @@ def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
         if is_second and query(connection, "SELECT @@super_read_only")[0][0]:
             raise Temporary(f"DDL cannot be delayed on {topology.primary.pod}, because it is read-only. Try again.")
         queues = {str(row[0]): int(row[1] or 0) + int(row[2] or 0) for row in query(connection, QUEUES_SQL)}
-        events = read_enabled_events(connection)
         histograms = {} if job.physical else read_histograms(connection)
         settings = read_settings(connection, job.selection.operator_accounts)
+    statuses = read_group_events(topology, credentials).intended
+    events = frozenset(name for name, status in statuses.items() if status == ENABLED)
     selection = replace(job.selection, operator_accounts=settings.operator_accounts)
     source = choose_source(topology, queues, job.server)
     name = f"{topology.cluster}-{datetime.now(UTC):%Y%m%d-%H%M%S}"
@@ -361,6 +363,7 @@ def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
         cluster_spec=job.cluster_spec,
         allow_ddl=True,
         diverged=job.diverged,
+        disabled_events=frozenset(statuses) - events,
     )
     with (
         # Hold a lease on the backup. Without one, prune-backups deletes an unfinished backup after a day of no writes.

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.events.handover import enable_events
 from steps.cluster.locks.hold import HeldLock
 from steps.cluster.repair import actions
 from steps.cluster.repair.lockout import REFUSALS
@@ -19,7 +20,7 @@ from steps.core import advice
 from steps.core.errors import Refused, StepError, Temporary, TimedOut, VerdictFail
 from steps.core.log import log
 from steps.core.polling import now, poll
-from steps.core.report.text import wrapped
+from steps.core.report.text import join_names, wrapped
 from steps.orchestration.diagnosis.group import rebuild_advice
 from steps.runbooks.repair_cluster.automatic import restricted
 from steps.runbooks.repair_cluster.wording import describe_outsiders, describe_result
@@ -219,6 +220,9 @@ class Repair:
                 raise VerdictFail(
                     f"{survey.cluster} accepts writes, but {pod} is in the group with other data than {plan.source}."
                 )
+        if enabled := enable_events(self._surveyor.kube, survey.cluster, only_recorded=False):
+            action = f"enable the scheduled events {join_names(list(map(str, enabled)))}"
+            self._held.save({"actions": [*self._saved("actions"), action]})
         failed = [
             Outsider(action.pod, f"it could not rejoin: {self._errors.get(action.pod, 'see its log')}")
             for action in plan.actions

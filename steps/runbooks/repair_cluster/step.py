@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
 import click
 
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.events.handover import recorded_events
+from steps.cluster.events.status import read_group_events
 from steps.cluster.health.finding import Finding, advice_of
 from steps.cluster.login import find_login
 from steps.cluster.options import RunOptions, accepted_findings, finding_names
@@ -15,13 +18,14 @@ from steps.cluster.repair.plan import Request, make_plan
 from steps.cluster.repair.survey import Surveyor
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import pod_name
+from steps.cluster.topology import read_topology
 from steps.core.advice import offer_only
 from steps.core.declare import StepOption, option_field, parameter, step
-from steps.core.errors import BadParameters, Refused
+from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.polling import poll
-from steps.core.report.text import DRY_RUN
+from steps.core.report.text import DRY_RUN, join_names, wrapped
 from steps.orchestration.diagnosis import causes
 from steps.orchestration.diagnosis.follow_up import remaining_advice
 from steps.orchestration.diagnosis.group import repair_advice
@@ -172,8 +176,17 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs]):
     def describe(self, plan: Plan, heading: str) -> str:
         repairs = replace(self.repairs, refusals=tuple(plan.refusals))
         notes = locks.blocking_runs(self.kube, self.cluster, self.workflow)
-        text = describe_plan(self.survey, repairs, self.archive_note, notes)
+        events = [] if plan.refusals else wrapped(self._planned_events(), indent=0)
+        text = describe_plan(self.survey, repairs, self.archive_note, [*events, *notes])
         return f"{heading}\n{text}".lstrip()
+
+    def _planned_events(self) -> str:
+        if self.repairs.is_running:
+            with suppress(StepError):
+                topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
+                stopped = read_group_events(topology, self.credentials, recorded_events(self.resource)).stopped
+                return f"Enable these scheduled events: {join_names(list(map(str, stopped)))}." if stopped else ""
+        return "If the primary changes, the scheduled events that ran before are enabled on it."
 
     def describe_refusal(self, plan: Plan) -> str:
         return self.describe(plan, DRY_RUN if self.dry_run else "")

@@ -20,11 +20,12 @@ from steps.backups.dump_format.source_settings import SourceSettings, read_setti
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.default_encryption import require_default_encryption
 from steps.clients.s3.settings import Settings
 from steps.cluster.client import BACKUPS, CLUSTER_LABEL, Kube
+from steps.cluster.events.status import read_group_events
 from steps.cluster.operator import mysqlbackup
 from steps.cluster.operator.accounts import FIXED_NAMES, internal_names, names_in_secrets
 from steps.cluster.operator.mysqlbackup import MySQLBackupStatus, secret_name
@@ -92,12 +93,11 @@ def back_up_by_operator(
     if topology.primary is None or not topology.primary.address:
         raise Temporary(f"{topology.cluster} has no primary: {topology.summary()}. Run check-cluster.")
     with session(topology.primary.address, SERVER_PORT, credentials, what="the primary") as connection:
-        rows = query(connection, "SELECT event_schema, event_name, status FROM information_schema.events")
         source = read_settings(connection, names_in_secrets(kube, topology.cluster))
         # MySQL Shell excludes accounts only by exact name. Quotes keep it from parsing the hyphen in a name.
         internal = internal_names(connection, source.operator_accounts)
         options["excludeUsers"] = [f"'{user}'" for user in internal if user not in FIXED_NAMES]
-    events = {(str(schema), str(name)): str(status) for schema, name, status in rows}
+    events = read_group_events(topology, credentials).intended
 
     def uuid_of(pod: str) -> str:
         member = topology.member_in_pod(pod)
