@@ -268,6 +268,7 @@
     tiphys.dev/different-rows: An annotation with the servers in which `compare-members` found different rows.
     tiphys.dev/diverged-backup: An annotation of an empty Secret that records the last backup of a diverged member.
     tiphys.dev/enabled-events: An annotation with digests of the scheduled events that a run must enable on a new primary.
+    tiphys.dev/restored-passwords: An annotation with digests of the password hashes that a restore brought back.
     tiphys.dev/game-day-uid: An annotation with the UID of the game day that started a drill.
     tiphys.dev/binlog-backup: A label that all attempts at the same base backup of a binlog archive share.
 

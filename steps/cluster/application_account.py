@@ -1,5 +1,7 @@
-"""The marks on the accounts and Secrets that `create-database` has created."""
+"""The names, privileges and marks of the accounts and Secrets that `create-database` creates."""
 
+import hashlib
+import re
 from dataclasses import dataclass, field
 from urllib.parse import unquote
 
@@ -7,10 +9,16 @@ from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Connection, query
 
 ACCOUNT = "tiphys.dev/account"
+UNFINISHED = "tiphys.dev/unfinished"
+"""Annotation on a Secret whose password is not in MySQL yet, with a digest of the only hash that it may replace."""
+READ = {"SELECT", "SHOW VIEW"}
+WRITE = READ | {"INSERT", "UPDATE", "DELETE", "EXECUTE", "LOCK TABLES", "CREATE TEMPORARY TABLES"}
+DDL = {"CREATE", "ALTER", "DROP", "INDEX", "REFERENCES", "CREATE VIEW", "CREATE ROUTINE", "ALTER ROUTINE"}
+PRIVILEGES = {"owner": WRITE | DDL | {"EVENT", "TRIGGER"}, "write": WRITE, "read": READ}
 _SQL = """
 SELECT CAST(host AS CHAR), user_attributes ->> '$.metadata.tiphys.database',
   user_attributes ->> '$.metadata.tiphys.secret', CAST(authentication_string AS CHAR),
-  user_attributes -> '$.additional_password' IS NOT NULL
+  user_attributes -> '$.additional_password' IS NOT NULL, COALESCE(user_attributes ->> '$.additional_password', '')
 FROM mysql.user WHERE user = %s
 """
 
@@ -24,6 +32,7 @@ class Account:
     secret: str = ""
     hash: str = field(default="", repr=False)
     has_old: bool = False
+    old_hash: str = field(default="", repr=False)
 
 
 def read_accounts(connection: Connection, user: str) -> list[Account]:
@@ -33,3 +42,18 @@ def read_accounts(connection: Connection, user: str) -> list[Account]:
 
 def is_secret_of(secret: Object, cluster: str, user: str) -> bool:
     return (secret["metadata"].get("annotations") or {}).get(ACCOUNT) == f"{cluster}/{user}"
+
+
+def default_user(database: str, access: str) -> str:
+    name = database if access == "owner" else f"{database}_{access}"
+    return name if len(name) <= 32 else f"{name[:23]}_{digest(name)}"
+
+
+def default_secret(cluster: str, user: str) -> str:
+    """Return a valid name whose suffix keeps it apart from the operator's Secrets, such as CLUSTER-backup."""
+    name = f"{cluster}-{user.lower().replace('_', '-')}-db"
+    return name if re.fullmatch("[a-z0-9-]{1,63}", name) else f"{cluster}-{digest(user)}-db"
+
+
+def digest(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:8]

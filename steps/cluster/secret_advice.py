@@ -1,6 +1,8 @@
-"""The two ways to end a disagreement between a Secret and MySQL about a password."""
+"""The ways to end a disagreement between a Secret and MySQL about a password."""
 
 from __future__ import annotations
+
+from dataclasses import replace
 
 from steps.cluster.operator import names
 from steps.cluster.resource import Cluster
@@ -8,6 +10,9 @@ from steps.core.advice import Advice, Risk, submit
 
 APPLICATION = "secret/"
 """An account of `create-database` is identified by this prefix and the name of its Secret."""
+
+RESTORED_PASSWORDS = "tiphys.dev/restored-passwords"
+"""Annotation of an InnoDBCluster, with digests of the password hashes that a restore brought back."""
 
 
 def selection(account: str) -> dict[str, str]:
@@ -43,3 +48,25 @@ def disagreement_advice(namespace: str, cluster: Cluster, account: str = "root")
         rotation_advice(cluster, account, server, trust="server"),
         rotation_advice(cluster, account, own, trust="secret"),
     ]
+
+
+def restored_passwords(cluster: Cluster) -> set[str]:
+    return set(cluster.annotations.get(RESTORED_PASSWORDS, "").split())
+
+
+def restored_password_advice(cluster: Cluster, account: str, *, has_old: bool) -> list[Advice]:
+    """Return the runs that replace a password from a backup with the one that the application's pods hold."""
+    reason = (
+        f"A restore brought back an earlier password. Make MySQL accept the one in Secret "
+        f"{secret_name(cluster, account)}, which the application's pods hold."
+    )
+    keep, discard = rotation_advice(cluster, account, reason, trust="secret"), discard_restored_advice(cluster, account)
+    # MySQL keeps two passwords, so a second one must go first. The rotation then advises another discard.
+    return [discard, keep] if has_old else [keep, discard]
+
+
+def discard_restored_advice(cluster: Cluster, account: str) -> Advice:
+    reason = (
+        "Discard the earlier password that a restore brought back. A client that uses it can then no longer log in."
+    )
+    return replace(rotation_advice(cluster, account, reason, discard_old=True), risk=Risk.DOWNTIME)

@@ -92,6 +92,19 @@ class RestoreOutputs:
     plan: str = parameter(
         "What the run would do, in a dry run or before an approval, or what was abandoned.", is_global=True, default=""
     )
+    accounts_created: str = parameter(
+        "Accounts that the restore created, with the passwords of the backup.", is_global=True, default=""
+    )
+    accounts_skipped: str = parameter(
+        "Accounts of the backup that were not created, because the cluster has other schemas.",
+        is_global=True,
+        default="",
+    )
+    rejected_secrets: str = parameter(
+        "Secrets of create-database with which an application cannot log in. The output next has the cure.",
+        is_global=True,
+        default="",
+    )
 
 
 def restore_from(
@@ -177,6 +190,7 @@ def restore_from(
         seconds = next(restore.seconds for restore in read_restores(connection) if restore.id == state.id)
         aside = displaced_tables.read_displaced(connection, state)
         missing = read_missing(connection, state.id)
+        wanted, absent = state.accounts or [], objects.missing_accounts(connection, plan)
     old_schemas = ",".join(aside.schemas.values())
     log(
         "restore-finished",
@@ -202,6 +216,8 @@ def restore_from(
         describe_missing(missing),
         disabled_events=",".join(disabled),
         old_rows=describe_old_rows(aside),
+        accounts_created=", ".join(account for account in wanted if account not in absent),
+        accounts_skipped=", ".join(account for account in absent if account not in wanted),
     )
 
 
@@ -309,11 +325,10 @@ def _begin(
         if other.phase in REPLACE_PHASES and other.scope.overlaps(plan.scope):
             discard(connection, target, other)
             existing = read_existing_objects(connection)
-    others = existing.schemas - set(NEVER_RESTORED)
-    new = plan.whole and not others
+    new = plan.whole and not existing.schemas - set(NEVER_RESTORED)
     restore_id = uuid.uuid4().hex
     accounts = objects.missing_accounts(connection, plan)
-    if accounts and (unrelated := sorted(others - {schema.name for schema in plan.schemas})):
+    if accounts and (unrelated := objects.unrelated_schemas(existing, plan)):
         # Skip the backup's accounts, because their old credentials could give access to this cluster's other schemas.
         log("accounts-skipped", accounts=accounts, because="the cluster has other schemas", schemas=unrelated)
         accounts = []

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from steps.backups.dump_format.ddl_reader import CREATE_SCHEMA, Statement, statements
-from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan, ViewPlan
+from steps.backups.dump_format.metadata import NEVER_RESTORED, RestorePlan, SchemaPlan, ViewPlan
 from steps.backups.loading.adapt import (
     for_target,
     needs_innodb,
@@ -21,6 +21,7 @@ from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import SQL_MODE
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement, translate_error
 from steps.cluster.operator.accounts import is_internal
+from steps.cluster.restores.scope import ExistingObjects, is_displaced_schema
 from steps.core.errors import StepError, Temporary
 from steps.core.log import Progress, log
 
@@ -160,6 +161,12 @@ def missing_accounts(connection: Connection, plan: RestorePlan) -> list[str]:
     """Return the dump's restorable accounts that the server does not have."""
     existing = {(str(user), str(host).lower()) for user, host in query(connection, "SELECT user, host FROM mysql.user")}
     return [name for name in restorable_accounts(plan) if _parse_account(name) not in existing]
+
+
+def unrelated_schemas(existing: ExistingObjects, plan: RestorePlan) -> list[str]:
+    """Return the cluster's other user schemas, to which the dump's accounts could have access."""
+    others = existing.schemas - {*NEVER_RESTORED, *(schema.name for schema in plan.schemas)}
+    return sorted(name for name in others if not is_displaced_schema(name))
 
 
 def _parse_account(name: str) -> tuple[str, str]:

@@ -76,6 +76,11 @@ def displaced_schema_name(schema: str, restore_id: str, taken: Collection[str] =
     raise AssertionError("unreachable: itertools.count() is infinite")
 
 
+def is_displaced_schema(name: str) -> bool:
+    """Return whether a name is a result of `displaced_schema_name`, so that Tiphys has created the schema."""
+    return bool(re.search(r"__(?:before|recovered)_[0-9a-f]{8}$", name))
+
+
 def parse_tables(names: Iterable[str]) -> list[tuple[str, str]]:
     """Split each ``schema.table`` name. Raise BadParameters unless it has exactly one dot outside backticks."""
     tables = []

@@ -11,6 +11,7 @@ from steps.backups.status.max_age import read_backup_limit
 from steps.backups.status.volume import check_backup_volume
 from steps.cluster.client import Kube
 from steps.cluster.health.accounts import check_accounts
+from steps.cluster.health.application_logins import check_logins
 from steps.cluster.health.declared import judge_declaration, suggest_protection
 from steps.cluster.health.finding import Finding, health
 from steps.cluster.health.read_facts import REGISTRATION_SECONDS, read_facts_of_snapshot
@@ -85,7 +86,10 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         archiving=read_archiving(resource, backups),
         comparison=diagnosis.comparison,
         declaration=[*judge_declaration(declarations, snapshot.cluster), *suggest_protection(resource)],
-        accounts=check_accounts(kube, snapshot.topology, credentials, timeout),
+        accounts=[
+            *check_accounts(kube, snapshot.topology, credentials, timeout),
+            *check_logins(kube, snapshot, credentials, timeout),
+        ],
         backup_volume=check_backup_volume(cluster),
         move=check_move(snapshot, credentials, timeout),
     )

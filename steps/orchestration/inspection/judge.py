@@ -32,7 +32,7 @@ class Inspection:
         config: The copy of ``spec.mycnf`` in the cluster's ConfigMap, or None if it could not be read.
         config_error: Reason why the ConfigMap could not be read.
         declaration: Findings about the cluster's entry in ConfigMap tiphys-clusters.
-        accounts: Findings about the operator and Router accounts of other clusters.
+        accounts: Findings about the operator and Router accounts of other clusters, and about applications' Secrets.
     """
 
     facts: Facts

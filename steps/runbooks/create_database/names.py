@@ -1,10 +1,10 @@
-"""Checks the names of the database and the account, and derives the default names."""
+"""Checks the names of the database and the account."""
 
-import hashlib
 import re
 
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.connection import QUOTED_NAME, unquoted
+from steps.cluster.application_account import default_user
 from steps.cluster.operator.accounts import is_internal
 from steps.core.errors import BadParameters
 
@@ -17,21 +17,10 @@ def database_name(text: str) -> str:
 
 
 def user_name(text: str | None, database: str, access: str) -> str:
-    default = database if access == "owner" else f"{database}_{access}"
-    name = _parse("user", text, 32) if text else default if len(default) <= 32 else f"{default[:23]}_{digest(default)}"
+    name = _parse("user", text, 32) if text else default_user(database, access)
     if name == "root" or name.startswith("mysql.") or is_internal(name):
         raise BadParameters(f"{name} is a system account. Set user to another name.")
     return name
-
-
-def default_secret(cluster: str, user: str) -> str:
-    """Return a valid name whose suffix keeps it apart from the operator's Secrets, such as CLUSTER-backup."""
-    name = f"{cluster}-{user.lower().replace('_', '-')}-db"
-    return name if re.fullmatch("[a-z0-9-]{1,63}", name) else f"{cluster}-{digest(user)}-db"
-
-
-def digest(text: str) -> str:
-    return hashlib.sha256(text.encode()).hexdigest()[:8]
 
 
 def _parse(parameter: str, text: str, limit: int) -> str:

@@ -11,10 +11,25 @@ from steps.clients.mysql.connection import ROUTER_RW_PORT, Connection, query, qu
 from steps.clients.mysql.name_pattern import NameList
 from steps.clients.mysql.password_hash import hash_like, matches
 from steps.cluster import options as shared
-from steps.cluster.application_account import ACCOUNT, Account, is_secret_of, read_accounts
+from steps.cluster.application_account import (
+    ACCOUNT,
+    PRIVILEGES,
+    UNFINISHED,
+    Account,
+    default_secret,
+    digest,
+    is_secret_of,
+    read_accounts,
+)
 from steps.cluster.operator.accounts import sql_command
 from steps.cluster.primary import primary_session
-from steps.cluster.secret_advice import APPLICATION, disagreement_advice, rotation_advice
+from steps.cluster.secret_advice import (
+    APPLICATION,
+    disagreement_advice,
+    restored_password_advice,
+    restored_passwords,
+    rotation_advice,
+)
 from steps.cluster.spec.innodbcluster import new_password
 from steps.core.advice import Advice, Risk, manual, offer, submit
 from steps.core.declare import option_field, parameter, step
@@ -26,12 +41,6 @@ from steps.runbooks.create_database import names
 from steps.runbooks.create_database.runbook import RUNBOOK
 
 NAME = NameList("a MySQL name", "A-Za-z0-9_$-", 130, form="names")
-READ = {"SELECT", "SHOW VIEW"}
-WRITE = READ | {"INSERT", "UPDATE", "DELETE", "EXECUTE", "LOCK TABLES", "CREATE TEMPORARY TABLES"}
-DDL = {"CREATE", "ALTER", "DROP", "INDEX", "REFERENCES", "CREATE VIEW", "CREATE ROUTINE", "ALTER ROUTINE"}
-PRIVILEGES = {"owner": WRITE | DDL | {"EVENT", "TRIGGER"}, "write": WRITE, "read": READ}
-UNFINISHED = "tiphys.dev/unfinished"
-"""Annotation on a Secret whose password is not in MySQL yet, with a digest of the only hash that it may replace."""
 _HASH_FORMAT = "$A$005$" + "x" * 63
 _GRANTS = "SELECT grantee, table_schema, privilege_type FROM information_schema.schema_privileges"
 
@@ -95,7 +104,7 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs]):
         self.database = self.database.lower() if folds_case else self.database
         self.pattern = self.database if is_literal else re.sub(r"([_%\\])", r"\\\1", self.database)
         self.user = names.user_name(self.options.user, self.database, self.options.access)
-        self.secret = self.options.secret or names.default_secret(self.cluster, self.user)
+        self.secret = self.options.secret or default_secret(self.cluster, self.user)
         self.similar = [db for (db,) in query(connection, "SHOW DATABASES") if db.lower() == self.database.lower()]
         self.has_schema = self.database in self.similar
         self.accounts = read_accounts(connection, self.user)
@@ -131,13 +140,15 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs]):
         self.password = self.values.get("password", "")
         self.in_sync = matches(account.hash, self.password)
         self.unfinished = self.stored["metadata"]["annotations"].get(UNFINISHED) if self.stored else None
-        is_stale = self.stored and not self.in_sync and self.unfinished != names.digest(account.hash)
+        is_stale = self.stored and not self.in_sync and self.unfinished != digest(account.hash)
         if not self.password or (is_stale and account.secret != secret):
             action = f"Delete it, then run this runbook again:\nkubectl delete secret {secret} -n {namespace}"
             advice = manual(action, f"The password in Secret {secret} may have leaked, so it is not reused.")
             return _refusal(f"the account or the password of Secret {secret} no longer exists", advice)
         if is_stale:
             ways = disagreement_advice(namespace, self.resource, APPLICATION + secret)
+            if digest(account.hash) in restored_passwords(self.resource):
+                ways = restored_password_advice(self.resource, APPLICATION + secret, has_old=account.has_old)
             return _refusal(f"Secret {secret} and MySQL disagree about the password of {user}", *ways)
         if account.has_old and not self.in_sync:
             command = sql_command(namespace, primary, f"ALTER USER {quoted(user)}@`%` DISCARD OLD PASSWORD")
@@ -169,7 +180,7 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs]):
         values = {"host": host, "port": port, "database": self.database, "user": self.user, "password": self.password}
         encoded = {key: quote(value, safe="") for key, value in values.items()}
         values["uri"] = "mysql://{user}:{password}@{host}:{port}/{database}".format_map(encoded)
-        marks = {ACCOUNT: f"{self.cluster}/{self.user}", UNFINISHED: names.digest(self.account.hash)}
+        marks = {ACCOUNT: f"{self.cluster}/{self.user}", UNFINISHED: digest(self.account.hash)}
         metadata = {"name": self.secret, "annotations": marks}
         self.kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": values})
 

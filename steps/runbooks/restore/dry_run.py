@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from steps.backups.catalog.manifest import NotADump
-from steps.backups.dump_format.metadata import NEVER_RESTORED, RestorePlan
+from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.load import check_empty, check_server, check_tables, find_begun
 from steps.backups.loading.missing import MOST_NAMES
-from steps.backups.loading.objects import missing_accounts
+from steps.backups.loading.objects import missing_accounts, unrelated_schemas
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import prepare_cluster
 from steps.backups.loading.strict_mode import require_strict_tables
@@ -117,7 +117,7 @@ def plan_load(
             plan_moves(connection, plan.scope, present, state.id, coverage=plan.coverage)
             Swap(connection, state, plan, read_triggers(plan)).check_names(connection)
         replaced, kept = _live_objects(connection, plan)
-        has_others = present.schemas - {*NEVER_RESTORED, *(schema.name for schema in plan.schemas)}
+        has_others = unrelated_schemas(present, plan)
         accounts = {("account", name) for name in missing_accounts(connection, plan) if not has_others}
     # An interrupted swap can leave staged tables in the live schemas.
     replaced = {(kind, name) for kind, name in replaced if f".`tiphys_{state.id[:8]}_" not in name}

@@ -33,7 +33,7 @@ from steps.backups.physical.seeding.choice import FINISHED_ANNOTATION, unfinishe
 from steps.backups.recovery.run import begun_backup, recover
 from steps.cluster.client import CLUSTERS
 from steps.cluster.migration.record import require_no_move
-from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST
+from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST, SCRATCH_LABEL
 from steps.core.declare import option_field, step
 from steps.core.errors import BadParameters, Incomplete, Refused, Temporary
 from steps.core.termination import fail_on_sigterm
@@ -44,6 +44,7 @@ from steps.runbooks.restore.choice import BackupChoice, require_approved
 from steps.runbooks.restore.clone_backup import finish_clone
 from steps.runbooks.restore.dry_run import plan_restore
 from steps.runbooks.restore.live_source import live_settings, restrictive_settings
+from steps.runbooks.restore.next_steps import conclude
 from steps.runbooks.restore.options import BackupSelection
 
 
@@ -161,7 +162,9 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             self.kube.annotate(CLUSTERS, self.cluster, {FINISHED_ANNOTATION: self.workflow or "manual"})
         if self.resource and self.resource.annotations.get(ANNOTATION):
             self.kube.annotate(CLUSTERS, self.cluster, {ANNOTATION: None})
-        return outputs
+        if self.resource and SCRATCH_LABEL in self.resource.labels:
+            return outputs
+        return conclude(self.kube, self.cluster, self.primary(), outputs, is_new=self.create)
 
     def _load(self, is_alone: IsAlone) -> RestoreOutputs:
         options, found = self.options, self.found

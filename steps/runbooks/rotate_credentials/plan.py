@@ -7,8 +7,15 @@ from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 
 from steps.clients.mysql.password_hash import is_supported, matches
+from steps.cluster.application_account import digest
 from steps.cluster.resource import Cluster
-from steps.cluster.secret_advice import disagreement_advice, rotation_advice, selection
+from steps.cluster.secret_advice import (
+    disagreement_advice,
+    restored_password_advice,
+    restored_passwords,
+    rotation_advice,
+    selection,
+)
 from steps.core.advice import Advice, Risk, manual, submit
 from steps.core.errors import BadParameters
 from steps.runbooks.rotate_credentials.secret import ACCOUNTS, ROUTER, AccountSecret
@@ -170,6 +177,9 @@ def remedies(rotation: Rotation, action: Action, cluster: Cluster) -> list[Advic
         return []
     if action is Action.DISCARD and secret.pending:
         return [rotation_advice(cluster, secret.account, "Finish the rotation before you discard the old password.")]
+    is_restored = any(digest(each.current) in restored_passwords(cluster) for each in rotation.stored)
+    if is_restored and action is Action.UNDECIDED:
+        return restored_password_advice(cluster, secret.account, has_old=rotation.has_old)
     found = []
     if rotation.may_discard and _would_push_out(rotation, action):
         found.append(discard_advice(cluster, secret.account))

@@ -1481,6 +1481,24 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: accounts-created
+            description: Accounts that the restore created, with the passwords of the backup.
+            globalName: accounts-created
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/accounts-created
+          - name: accounts-skipped
+            description: Accounts of the backup that were not created, because the cluster has other schemas.
+            globalName: accounts-skipped
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/accounts-skipped
+          - name: rejected-secrets
+            description: Secrets of create-database with which an application cannot log in. The output next has the cure.
+            globalName: rejected-secrets
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/rejected-secrets
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:

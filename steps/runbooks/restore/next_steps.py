@@ -1,0 +1,115 @@
+"""Checks a finished restore from the application's side, and gives the advice that follows from it."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from steps.backups.loading.load import RestoreOutputs
+from steps.backups.loading.missing import MOST_NAMES
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import Connection, query, quoted
+from steps.cluster.application_account import PRIVILEGES
+from steps.cluster.application_login import ApplicationLogin, read_logins
+from steps.cluster.client import CLUSTERS, Kube
+from steps.cluster.health.application_logins import judge_logins
+from steps.cluster.health.finding import advice_of
+from steps.cluster.operator.accounts import is_internal, names_in_secrets, sql_command
+from steps.cluster.resource import Cluster
+from steps.cluster.restores.scope import read_existing_objects
+from steps.cluster.secret_advice import RESTORED_PASSWORDS, restored_passwords
+from steps.cluster.topology import server_addresses
+from steps.core.advice import Advice, Risk, manual, offer, submit
+from steps.core.log import log
+from steps.core.report.text import join_names
+
+_GRANTS = "SELECT privilege_type FROM information_schema.schema_privileges WHERE grantee = %s"
+
+
+def conclude(kube: Kube, name: str, primary: Target, outputs: RestoreOutputs, *, is_new: bool) -> RestoreOutputs:
+    """Offer the advice, and return the outputs with the accounts and the Secrets that need attention.
+
+    Args:
+        is_new: Whether all of the application's accounts came from the backup or the binlog archive.
+    """
+    with primary.session() as connection:
+        logins = read_logins(kube, name, connection)
+        created = _application_accounts(kube, name, connection, primary) if is_new else outputs.accounts_created
+        restored = [login for login in logins if f"'{login.user}'@'%'" in created]
+        new_secrets = [_secret_advice(connection, name, login) for login in restored if not login.secret]
+    findings = judge_logins(_record_passwords(kube, kube.cluster(name), restored), logins)
+    for finding in findings:
+        log("warning-given", message=f"{finding.seen}: {finding.means}.")
+    locked_out = [login.secret for login in logins if login.secret and (login.is_rejected or not login.account.host)]
+    outputs = replace(
+        outputs,
+        accounts_created=_shortened(created),
+        accounts_skipped=_shortened(outputs.accounts_skipped),
+        rejected_secrets=",".join(locked_out),
+    )
+    offer(*advice_of(name, findings), *new_secrets)
+    offer(*_skipped_advice(outputs), *_drop_advice(kube, name, primary, outputs))
+    return outputs
+
+
+def _shortened(accounts: str) -> str:
+    return join_names(accounts.split(", "), MOST_NAMES)
+
+
+def _application_accounts(kube: Kube, name: str, connection: Connection, primary: Target) -> str:
+    own = names_in_secrets(kube, name)
+    rows = query(connection, "SELECT CAST(user AS CHAR), CAST(host AS CHAR) FROM mysql.user ORDER BY 1, 2")
+    administrators = ("root", primary.credentials.user)
+    return ", ".join(
+        f"'{user}'@'{host}'" for user, host in rows if not is_internal(user, own) and user not in administrators
+    )
+
+
+def _record_passwords(kube: Kube, cluster: Cluster, restored: list[ApplicationLogin]) -> Cluster:
+    """Record the passwords that came from the backup, so that check-cluster can tell them from a later ALTER USER."""
+    earlier = restored_passwords(cluster)
+    digests = earlier.union(*(login.other_passwords for login in restored if login.secret))
+    if digests == earlier:
+        return cluster
+    return Cluster(kube.annotate(CLUSTERS, cluster.name, {RESTORED_PASSWORDS: " ".join(sorted(digests))}))
+
+
+def _secret_advice(connection: Connection, cluster: str, login: ApplicationLogin) -> Advice:
+    """Return the advice to create a Secret for an account, without changing its privileges."""
+    user, database = login.user, login.account.database
+    granted = {privilege for (privilege,) in query(connection, _GRANTS, [f"'{user}'@'%'"])}
+    reason = f"{user}@% has the password that it had in the backup, and no Secret for {cluster}."
+    if access := next((access for access, privileges in PRIVILEGES.items() if privileges == granted), ""):
+        reason += " This creates one with a new password. The previous password works until you discard it."
+        database, user = (
+            name if re.fullmatch(r"[\w$-]+", name, re.ASCII) else quoted(name) for name in (database, user)
+        )
+        return submit("create-database", reason, cluster=cluster, database=database, user=user, access=access)
+    return manual("Use that password, or run create-database with another user.", f"{reason} Its grants were changed.")
+
+
+def _skipped_advice(outputs: RestoreOutputs) -> list[Advice]:
+    if not outputs.accounts_skipped:
+        return []
+    reason = (
+        f"These accounts were not created, because they might get access to the cluster's other schemas: "
+        f"{outputs.accounts_skipped}."
+    )
+    return [manual("Create the ones that you need. Their definitions are in the backup's file @.users.sql.", reason)]
+
+
+def _drop_advice(kube: Kube, cluster: str, primary: Target, outputs: RestoreOutputs) -> list[Advice]:
+    pods = [pod for pod, address in server_addresses(kube.servers(cluster)).items() if address == primary.host]
+    with primary.session() as connection:
+        # A name can contain a comma, so the output cannot be split.
+        own = sorted(name for name in read_existing_objects(connection).schemas if f",{name}," in f",{outputs.aside},")
+    if not (own and pods):
+        return []
+    # The old tables of one schema can refer to those of another.
+    statements = ["SET foreign_key_checks = 0", *(f"DROP SCHEMA {quoted(name)}" for name in own)]
+    command = sql_command(kube.namespace, pods[0], "; ".join(statements))
+    reason = (
+        f"The replaced tables are in {join_names(own)}, where they use space and are backed up. They hold the only "
+        "copy of any rows that were written after the backup; see the output old-rows."
+    )
+    return [manual(f"When you no longer need them, drop them on the primary:\n{command}", reason, Risk.DATA_LOSS)]

@@ -1,0 +1,122 @@
+"""Tests that an application can log in after a restore, by following the advice on a real group."""
+
+import itertools
+import shlex
+
+import pytest
+
+from steps.backups.dump_format.server_schema import Selection
+from steps.clients.mysql.connection import Credentials
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.health.application_logins import check_logins
+from steps.cluster.topology import read_topology
+from steps.cluster.waiting import read_cluster
+from steps.core import advice
+from steps.core.errors import Refused
+from steps.core.registry import find_step
+from steps.runbooks.backup.step import back_up
+from tests.help.backups.binlogs import sql
+from tests.help.backups.server import wait_for_a_free_name
+from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
+from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
+from tests.help.local.apiserver import object_of
+from tests.help.mysql.group import ROOT, as_new
+from tests.help.mysql.login_loop import accepts
+
+SECRET = "demo-shop-db"
+RUNS = (f"run-{number}" for number in itertools.count())
+
+
+@pytest.fixture(autouse=True)
+def shop(group, kube, bucket, monkeypatch):
+    operator = {"clusterAdminUsername": ROOT.user, "clusterAdminPassword": ROOT.password}
+    kube.create("secrets", object_of("Secret", "demo-privsecrets", stringData=operator))
+    monkeypatch.setattr(Bucket, "from_environment", lambda connections: bucket)
+    monkeypatch.setattr(Bucket, "close", lambda self: None)
+    run("create-database", database="shop")
+    sql(group[0], "CREATE TABLE shop.t (id INT PRIMARY KEY)")
+    yield
+    as_new(group[0])
+    for secret in kube.all("secrets"):
+        if secret["metadata"]["name"] != "demo-secret":
+            kube.delete("secrets", secret["metadata"]["name"])
+
+
+def run(runbook, **parameters):
+    """Run a step, and return its outputs and its advice."""
+    advice.take_offered()
+    values = {"namespace": "tiphys", "cluster": "demo"} | ({} if runbook == "restore" else {"workflow": next(RUNS)})
+    arguments = [f"--{name.replace('_', '-')}={value}" for name, value in (values | parameters).items()]
+    command = find_step(runbook)
+    return command.call(**command.make_context("step", arguments).params), advice.take_offered() or []
+
+
+def follow(entry):
+    return run(entry.runbook, **entry.parameters)
+
+
+def backup(kube, bucket):
+    wait_for_a_free_name()
+    topology = read_topology(kube, "demo", credentials=ROOT)
+    return back_up(topology, ROOT, bucket, "tiphys", Selection(), parallel=1)[0].name
+
+
+def findings(kube):
+    return check_logins(kube, read_cluster(kube, "demo", ROOT), ROOT, 5)
+
+
+def login(kube, secret=SECRET):
+    values = kube.secret(secret)
+    return Credentials(values["user"], values["password"])
+
+
+def test_advice_keeps_the_password_of_the_pods_and_discards_the_revived_one(group, kube, bucket):
+    primary, discarded, name = group[0], login(kube), backup(kube, bucket)
+    follow(run("rotate-credentials", secret=SECRET)[1][0])
+    in_pods = login(kube)
+    sql(primary, "DROP SCHEMA shop", "DROP USER shop")
+    outputs, (keep, discard) = run("restore", backup=name)
+    assert (outputs.rejected_secrets, outputs.accounts_created) == (SECRET, "'shop'@'%'")
+    (finding,) = findings(kube)
+    assert finding.severity == "critical" and list(finding.advice) == [keep, discard]
+    for runbook, parameters in (("create-database", {"database": "shop"}), ("rotate-credentials", {"secret": SECRET})):
+        with pytest.raises(Refused) as refusal:
+            run(runbook, **parameters)
+        assert refusal.value.advice == [keep, discard]
+    follow(keep)
+    assert login(kube) == in_pods and accepts(primary.address, in_pods) and accepts(primary.address, discarded)
+    assert [list(each.advice) for each in findings(kube)] == [[discard]]
+    follow(discard)
+    assert accepts(primary.address, in_pods) and not accepts(primary.address, discarded) and not findings(kube)
+
+    sql(primary, "ALTER USER shop IDENTIFIED BY 'changed after a leak'")
+    assert findings(kube)[0].advice[0].parameters["trust"] == "server"
+
+
+@pytest.mark.variation
+def test_account_without_a_secret_gets_one_with_the_same_access(group, kube, bucket):
+    run("create-database", database="shop", access="read", user="`a.b`", secret="reports")
+    name, grants = backup(kube, bucket), sql(group[0], "SHOW GRANTS FOR `a.b`")
+    run("create-database", database="shop", access="write")
+    kube.delete("secrets", "reports")
+    sql(group[0], "DROP SCHEMA shop", "DROP USER shop, shop_write, `a.b`")
+    outputs, (delete, create) = run("restore", backup=name)
+    assert outputs.rejected_secrets == "demo-shop-write-db"
+    assert delete.manual.endswith("kubectl delete secret demo-shop-write-db -n tiphys")
+    kube.delete("secrets", "demo-shop-write-db")
+    assert accepts(group[0].address, login(kube, follow(create)[0].secret))
+    assert sql(group[0], "SHOW GRANTS FOR `a.b`") == grants and not findings(kube)
+
+
+@pytest.mark.variation
+def test_only_schemas_of_others_cause_skipped_accounts(group, kube, bucket):
+    name = backup(kube, bucket)
+    for _ in range(2):
+        sql(group[0], "DROP USER shop")
+        outputs, (drop,) = run("restore", backup=name, replace=True)
+        assert (outputs.accounts_created, outputs.accounts_skipped) == ("'shop'@'%'", "")
+    sql(group[0], *shlex.split(drop.manual.splitlines()[1])[-1].split("; "))
+    assert (outputs.aside,) not in sql(group[0], "SHOW DATABASES") and drop.risk is advice.Risk.DATA_LOSS
+    sql(group[0], "DROP USER shop", "CREATE SCHEMA crm")
+    outputs, _ = run("restore", backup=name, replace=True)
+    assert (outputs.accounts_created, outputs.accounts_skipped) == ("", "'shop'@'%'")
