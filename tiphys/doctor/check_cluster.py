@@ -13,6 +13,7 @@ from tiphys.errors import Forbidden
 from tiphys.install import applyset, existing, upstream
 from tiphys.install.bus import restart_commands
 from tiphys.install.ready import unready
+from tiphys.install.rejections import repeats_an_event
 from tiphys.install.upstream import Upstream
 
 DEFAULT_CLASS = "storageclass.kubernetes.io/is-default-class"
@@ -125,6 +126,11 @@ def event_bus(kube: Kube, *, is_shared: bool = False) -> Iterator[Finding]:
         yield Finding("event-bus", WARNING, f"not ready: {missing}", fix)
     else:
         yield Finding("event-bus", OK, "ready")
+    if "nats" in (bus.get("spec") or {}):
+        sensors = kube.readable("argoproj.io/v1alpha1", "Sensor", labels="app.kubernetes.io/part-of=tiphys")
+        if invalid := ", ".join(sensor["metadata"]["name"] for sensor in sensors if repeats_an_event(sensor)):
+            text = f"the bus is NATS Streaming, on which these Sensors are invalid and start no runs: {invalid}"
+            yield Finding("event-bus", WARNING, text, ("upgrade their installations to Tiphys 0.5.0 or later",))
     if kube.cluster.where.platform is None and not _survives_eviction(bus):
         text = "it has no volume, so triggers stop after an eviction or a node drain"
         advice = "ask its owner to set" if is_shared else "upgrade Tiphys (docs/install.md), or set"

@@ -16,6 +16,7 @@ from tiphys.clients.objects import Kube
 from tiphys.errors import ToolError
 from tiphys.install import applyset, artifacts, images, instance, kustomize, parts, pod_values
 from tiphys.install.order import sort_key
+from tiphys.install.rejections import separate_rejections
 from tiphys.install.shared_bus import move_to_shared_bus
 from tiphys.install.stagger import stagger
 
@@ -195,6 +196,8 @@ def load(options: InstallOptions, namespace: str) -> Pack:
             artifacts.run_undo_without_s3(objects)
     if options.events and options.events_namespace:
         objects = move_to_shared_bus(objects, namespace, options.events_namespace)
+    elif not options.own_bus:
+        objects = separate_rejections(objects)
     return Pack(version("tiphys"), namespace, sorted(objects, key=sort_key))
 
 

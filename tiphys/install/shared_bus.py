@@ -20,6 +20,7 @@ from typing import Any
 from steps.clients.kube.api import Object
 from tiphys.errors import ToolError
 from tiphys.install import parts
+from tiphys.install.rejections import separate_rejections
 
 TEAM = "tiphys.dev/team"
 """Label on each object that is moved to the namespace of a shared event bus. Its value is the team's namespace."""
@@ -73,7 +74,7 @@ def move_to_shared_bus(objects: list[Object], namespace: str, events_namespace: 
         return objects
     check_namespace(events_namespace)
     result = []
-    for manifest in objects:
+    for manifest in separate_rejections(objects):
         if parts.part_of(manifest) != parts.EVENTS:
             result.append(manifest)
         elif not _belongs_to_bus(manifest) and manifest["metadata"]["name"] not in _CALENDAR:

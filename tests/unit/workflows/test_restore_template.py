@@ -100,7 +100,7 @@ def test_template_has_s3_settings_and_global_outputs() -> None:
         *("backup", "rows", "seconds", "seconds-applied", "gtid", "gtids-taken", "aside", "checked"),
         *("verdict", "missing-objects", "members-online", "left-out", "next"),
         *("transactions", "last-gtid", "last-committed", "next-gtid", "next-committed", "disabled-events"),
-        *("prepared-xa", "old-rows", "plan"),
+        *("prepared-xa", "old-rows", "plan", "accounts-created", "accounts-skipped", "rejected-secrets"),
     }
     assert not_honoured({"restore.yaml": built("restore")}) == []
 

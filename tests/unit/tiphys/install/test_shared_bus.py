@@ -64,6 +64,7 @@ def test_shared_namespace_gets_no_bus_calendar_or_permission(moved: list[Object]
         *(("ServiceAccount", name) for name in ("events", "watch")),
         ("EventSource", "watch"),
         ("Sensor", "alerts"),
+        *(("Sensor", f"{name}-rejected") for name in ("runbooks", "alerts", "github")),
         *((kind, name) for kind in ("EventSource", "Sensor") for name in ("runbooks", "github")),
         *(("NetworkPolicy", name) for name in ("webhook", "sensors", "github", "github-sensor", "watch")),
         ("PodDisruptionBudget", "webhook"),
@@ -112,9 +113,29 @@ def test_no_event_data_can_change_the_namespace_of_a_run_or_dead_letter(moved: l
 
 def test_sensors_listen_only_to_their_own_event_source(moved: list[Object]) -> None:
     for sensor in of_kind(moved, "Sensor"):
-        name = sensor["metadata"]["name"]
-        expected = {"tiphys-shop-runbooks" if name == "tiphys-shop-alerts" else name, "tiphys-shop-watch"}
+        name, is_rejecting, _ = sensor["metadata"]["name"].partition("-rejected")
+        expected = {"tiphys-shop-runbooks" if name == "tiphys-shop-alerts" else name}
+        expected |= set() if is_rejecting else {"tiphys-shop-watch"}
         assert {item["eventSourceName"] for item in sensor["spec"]["dependencies"]} == expected
+
+
+@pytest.mark.parametrize("bus", ["shared", "existing"])
+def test_sensors_are_valid_on_nats_streaming_and_keep_their_triggers_and_policies(own, moved, bus):
+    options = pack.InstallOptions(OVERLAYS, "hooks.test", ("10.0.0.0/8",), "acme/db", own_bus=False)
+    objects = moved if bus == "shared" else pack.load(options, "shop").objects
+    selectors = [policy["spec"]["podSelector"] for policy in of_kind(objects, "NetworkPolicy")]
+    conditions = []
+    for sensor in of_kind(objects, "Sensor"):
+        dependencies = sensor["spec"]["dependencies"]
+        assert len({(each["eventSourceName"], each["eventName"]) for each in dependencies}) == len(dependencies)
+        used = [trigger["template"]["conditions"] for trigger in sensor["spec"]["triggers"]]
+        assert {each["name"] for each in dependencies} == set(" || ".join(used).split(" || "))
+        assert sensor["metadata"]["name"] in strings(selectors)
+        conditions += used if sensor["metadata"]["name"] != "calendar" else []
+    before = [each for each in of_kind(own, "Sensor") if each["metadata"]["name"] != "calendar"]
+    assert sorted(conditions) == sorted(
+        t["template"]["conditions"] for each in before for t in each["spec"]["triggers"]
+    )
 
 
 def test_watch_can_only_read_the_pods_of_its_team(moved: list[Object]) -> None:
@@ -135,7 +156,7 @@ def test_every_reference_in_the_shared_namespace_names_the_team(ingress: str) ->
     specs = [item.get("spec") for item in objects if item["kind"] != "Sensor"]
     names = {text for text in strings(specs) if re.match(r"tiphys-|runbooks|github|calendar", text)}
     endings = {"runbooks", "runbooks-eventsource-svc", "github", "calendar", "webhook", "webhook-tls"}
-    endings |= {"alerts", "watch"}
+    endings |= {"alerts", "watch", "runbooks-rejected", "alerts-rejected", "github-rejected"}
     endings |= {"ingress-tls"} if ingress == "ingress-nginx" else set()
     assert names == {f"tiphys-shop-{ending}" for ending in endings}
 

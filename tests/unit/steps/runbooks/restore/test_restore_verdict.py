@@ -40,6 +40,7 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
     }.items():
         monkeypatch.setattr(f"steps.backups.loading.primary.{name}", lambda *_, value=value, **__: value)
     monkeypatch.setattr(step.Target, "session", session)
+    monkeypatch.setattr(step, "conclude", lambda kube, cluster, primary, outputs, is_new: outputs)
 
 
 def run(**options: Any) -> Any:
