@@ -89,6 +89,7 @@ class Manifest:
         physical: The description of a physical backup (see :class:`steps.backups.physical.stored.Recording`), or None.
         owner: ID of the writing installation (see :mod:`steps.clients.kube.installation`). Older backups have none.
         diverged: Whether the cluster's members had different data, so that the backup has only that of `pod`.
+        json_types: Whether the dump has a types file for each chunk whose JSON documents need one.
     """
 
     name: str
@@ -115,6 +116,7 @@ class Manifest:
     physical: dict[str, Any] | None = None
     owner: str = ""
     diverged: bool = False
+    json_types: bool = False
 
     @property
     def rows(self) -> int:
@@ -161,6 +163,7 @@ class Manifest:
                 "omitted": list(self.omitted),
                 "tables": self.tables,
                 "keyless": self.keyless,
+                **({"jsonTypes": True} if self.json_types else {}),
                 "method": self.method,
                 "encryption": self.encryption,
                 "program": self.program,
@@ -230,6 +233,7 @@ class Manifest:
                 physical=dict(document[PHYSICAL]) if is_physical else None,
                 owner=str(document.get("owner") or ""),
                 diverged=bool(document.get("diverged")),
+                json_types=bool(document.get("jsonTypes")),
             )
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise InvalidDump(

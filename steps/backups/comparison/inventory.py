@@ -79,13 +79,13 @@ class Inventory:
     enabled_events: frozenset[tuple[str, str]]
     second_passwords: tuple[str, ...]
 
-    def rows_of(self, name: ObjectName) -> TableSource:
+    def rows_of(self, name: ObjectName, json_types: bool = False) -> TableSource:
         """Return the `TableSource` for reading a table's rows, without its virtual columns."""
         table = self.tables[name]
         stored = tuple(
             column for column in table.columns if (table.schema, table.name, column.name) not in self.virtual
         )
-        return TableSource(table.schema, table.name, stored, table.read_order)
+        return TableSource(table.schema, table.name, stored, table.read_order, json_types=json_types)
 
 
 def read_inventory(connection: Connection, selection: Selection) -> Inventory:

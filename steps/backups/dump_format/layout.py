@@ -16,6 +16,7 @@ their dumps. Tiphys adds its own ``tiphys.json`` (see :mod:`steps.backups.catalo
 ``S@T@N.tsv.zst``          Chunk N of a table's rows. The last one is ``S@T@@N.tsv.zst``
 ``S@T@P@N.tsv.zst``        Chunk N of partition P
 ``….tsv.zst.idx``          The chunk's uncompressed length
+``….tsv.zst.types``        The types in the chunk's JSON documents, if it needs them (see `json_types`)
 ``@.done.json``            MySQL Shell's completion marker, with row and byte counts (:class:`Done`)
 =========================  =====================================================================
 
@@ -282,6 +283,7 @@ class Table:
         time_zone: Time zone in which the stored generated columns were computed. It is empty if no value depends on the
             time zone, or if this was not checked.
         mixed_columns: Stored generated columns that were computed in more than one time zone.
+        json_columns: The JSON columns among `columns`. Dumps of other tools and of Tiphys 0.4.0 do not list them.
     """
 
     schema: str
@@ -297,6 +299,7 @@ class Table:
     histograms: list[Histogram] = field(default_factory=list)
     time_zone: str = ""
     mixed_columns: list[str] = field(default_factory=list)
+    json_columns: list[str] = field(default_factory=list)
 
     @classmethod
     def parse(cls, file: str, content: bytes) -> Table:
@@ -326,6 +329,7 @@ class Table:
             ],
             time_zone=str(document.get("timeZone") or ""),
             mixed_columns=[str(name) for name in document.get("mixedTimeZones") or []],
+            json_columns=[str(name) for name in document.get("jsonColumns") or []],
         )
 
     def dump(self) -> bytes:
@@ -343,6 +347,7 @@ class Table:
                 **({"histograms": histograms} if histograms else {}),
                 **({"timeZone": self.time_zone} if self.time_zone else {}),
                 **({"mixedTimeZones": self.mixed_columns} if self.mixed_columns else {}),
+                **({"jsonColumns": self.json_columns} if self.json_columns else {}),
                 "includesData": True,
                 "includesDdl": True,
                 "extension": EXTENSION,

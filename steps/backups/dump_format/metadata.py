@@ -11,6 +11,7 @@ from steps.backups.catalog.manifest import MANIFEST, File, Manifest
 from steps.backups.dump_format import layout
 from steps.backups.dump_format.coverage import COMPLETE, Coverage
 from steps.backups.dump_format.ddl_reader import TableShape, create_table, statements, table_shape
+from steps.backups.dump_format.json_types import TYPES_SUFFIX
 from steps.backups.dump_format.layout import SUFFIX, InvalidDump, chunk_length
 from steps.backups.dump_format.source import Source, missing_file, read_all
 from steps.backups.dump_format.source_settings import SourceSettings
@@ -41,6 +42,7 @@ class ChunkFile:
         data_bytes: Uncompressed size.
         rows: Row count, or None if the dump does not record it.
         sha256: Digest of the file, or None if the dump does not record it.
+        types: The file with the types in the rows' JSON documents, or None if there is none.
     """
 
     file: str
@@ -49,6 +51,7 @@ class ChunkFile:
     data_bytes: int
     rows: int | None
     sha256: str | None
+    types: ChunkFile | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,6 +128,7 @@ class RestorePlan:
         cluster_spec: The stored InnoDBCluster of the source, or None.
         coverage: The filters that the dump was made with.
         tablespaces: The general tablespaces of a physical backup. A dump has none.
+        json_types: Whether the load restores the types of the values in JSON documents.
     """
 
     place: str
@@ -139,6 +143,7 @@ class RestorePlan:
     cluster_spec: object = None
     coverage: Coverage = COMPLETE
     tablespaces: tuple[str, ...] = ()
+    json_types: bool = False
 
     @property
     def scope(self) -> Scope:
@@ -273,6 +278,7 @@ def read_plan(
         settings=reader.manifest.settings if reader.manifest else SourceSettings(),
         cluster_spec=reader.manifest.cluster_spec if reader.manifest else None,
         coverage=Coverage.of(instance.rest, reader.manifest, (item for each in schemas for item in each.objects())),
+        json_types=bool(reader.manifest and reader.manifest.json_types),
     )
 
 
@@ -371,7 +377,8 @@ def _chunk(reader: _MetadataReader, meta: layout.Table, file: str) -> ChunkFile:
                 f"{MANIFEST} has no complete entry for {file}. The backup is damaged. Restore from a different backup."
             )
         sha256 = None if reader.encrypted else expected.sha256
-        return ChunkFile(file, meta.schema, meta.table, expected.data_bytes, expected.rows, sha256)
+        types = _chunk(reader, meta, file + TYPES_SUFFIX) if reader.expected(file + TYPES_SUFFIX) else None
+        return ChunkFile(file, meta.schema, meta.table, expected.data_bytes, expected.rows, sha256, types)
     length = reader.done.chunk_bytes.get(file) if reader.done else None
     if length is None:
         index = file + SUFFIX

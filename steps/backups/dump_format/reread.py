@@ -10,6 +10,7 @@ from collections.abc import Iterator
 
 from steps.backups.catalog.manifest import File
 from steps.backups.dump_format.columns import COLUMNS_SQL, KEY_SQL, parse_columns, primary_key_of
+from steps.backups.dump_format.json_types import read_types
 from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.layout import InvalidDump
 from steps.backups.dump_format.row_reader import SESSION_SQL, TableSource, read_rows
@@ -30,6 +31,19 @@ def reread_chunk(connection: Connection, schema: str, table: str, file: File) ->
             another tool wrote the dump.
         StepError: The table does not exist or has a different primary key.
     """
+    source, keys, limit = _select(connection, schema, table, file)
+    for block in read_rows(connection, source, keys, limit):
+        yield bytes(block.data)
+
+
+def reread_types(connection: Connection, schema: str, table: str, file: File) -> Iterator[bytes]:
+    """Like `reread_chunk`, but yield the content of the chunk's types file."""
+    source, keys, limit = _select(connection, schema, table, file)
+    return read_types(connection, source, f"{source.where(keys)}{source.order}{limit}")
+
+
+def _select(connection: Connection, schema: str, table: str, file: File) -> tuple[TableSource, KeyRange, str]:
+    """Set up the session, and return the table, the key range and the LIMIT clause that select a chunk's rows."""
     if file.keys is None or file.rows is None:
         raise InvalidDump(
             f"{schema}.{table}: this chunk has no key range, so its rows cannot be identified. Compare row counts "
@@ -47,5 +61,4 @@ def reread_chunk(connection: Connection, schema: str, table: str, file: File) ->
     # LIMIT hides any extra rows at the end of the table, but a separate check of the row count detects them.
     limit = "" if keys.low or keys.high else f" LIMIT {file.rows} OFFSET {keys.offset}"
     query(connection, SESSION_SQL)
-    for block in read_rows(connection, source, keys, limit):
-        yield bytes(block.data)
+    return source, keys, limit

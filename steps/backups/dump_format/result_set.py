@@ -47,24 +47,27 @@ class Block:
     rows: int
 
 
+_PARSER = Path(__file__).with_name("rows.lua")
 _thread_local = threading.local()
 
 
-def _lua() -> Any:
-    """Return this thread's Lua runtime and parser factory. They are reused so that compiled code is kept."""
+def run_lua(file: Path) -> tuple[Any, Any]:
+    """Return this thread's Lua runtime, and the value that a file returns. Both are reused, to keep compiled code."""
     if not hasattr(_thread_local, "lua"):
         from lupa.luajit21 import LuaRuntime
 
         lua = LuaRuntime(encoding=None, unpack_returned_tuples=True, register_eval=False, register_builtins=False)
-        _thread_local.lua = lua, lua.execute(Path(__file__).with_name("rows.lua").read_bytes())
-    return _thread_local.lua
+        _thread_local.lua, _thread_local.values = lua, {}
+    if file not in _thread_local.values:
+        _thread_local.values[file] = _thread_local.lua.execute(file.read_bytes())
+    return _thread_local.lua, _thread_local.values[file]
 
 
 class ResultSetReader:
     """Converts the packets of one result set to lines. `kinds` holds ESCAPED, PLAIN or BASE64 for each column."""
 
     def __init__(self, kinds: Sequence[int]) -> None:
-        lua, new_parser = _lua()
+        lua, new_parser = run_lua(_PARSER)
         self._feed, self._text = new_parser(lua.table_from(list(kinds)))
         # The spare bytes (`SLACK`) let the parser copy eight bytes at a time, even past the end of a field.
         self._in, self._out = bytearray(READ_BYTES + SLACK), bytearray(BLOCK_BYTES + MAX_GROWTH * READ_BYTES + SLACK)

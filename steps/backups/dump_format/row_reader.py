@@ -18,7 +18,8 @@ __all__ = ["SESSION_SQL", "Block", "TableSource", "read_rows", "set_up_session"]
 
 SESSION_SQL = (
     "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', time_zone = '+00:00', net_write_timeout = 1800,"
-    f" {NO_CLIENT_LIMITS}, character_set_results = 'utf8mb4', sql_quote_show_create = ON"
+    f" {NO_CLIENT_LIMITS}, character_set_results = 'utf8mb4', sql_quote_show_create = ON,"
+    " group_concat_max_len = 1073741824"
     " /*!80030 , show_gipk_in_create_table_and_information_schema = ON */"
 )
 """Session settings that `read_rows` requires on every dump connection.
@@ -35,6 +36,7 @@ class TableSource:
     Attributes:
         key: Primary key columns that define the read order, or empty if rows are read in no particular order.
         partition: Partition name, or empty for the whole table.
+        json_types: Whether a dump or a checksum includes the types of the values in JSON documents.
     """
 
     schema: str
@@ -42,6 +44,7 @@ class TableSource:
     columns: tuple[Column, ...]
     key: tuple[Column, ...] = ()
     partition: str = ""
+    json_types: bool = False
 
     @property
     def name(self) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, wait
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from importlib.metadata import version
 from typing import Any
@@ -67,6 +67,7 @@ class DumpOptions:
             to be read then raises `SnapshotLost`.
         diverged: Whether the cluster's members have different data.
         disabled_events: Events that the application has disabled.
+        exact_json: Whether to record the types of the values in JSON documents.
     """
 
     name: str
@@ -85,6 +86,7 @@ class DumpOptions:
     allow_ddl: bool = False
     diverged: bool = False
     disabled_events: frozenset[tuple[str, str]] = frozenset()
+    exact_json: bool = True
 
 
 def write_backup(bucket: Bucket, moment: Snapshot, order: DumpOptions) -> Manifest:
@@ -120,6 +122,7 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
     Raises:
         BadParameters: An include pattern matches nothing.
     """
+    order = order if sealed else replace(order, exact_json=False)  # Only tiphys.json can list the types files.
     catalog = read_schemas(moment.control, order.selection)
     check_include(catalog, order.selection, read_existing_objects(moment.control))
     names = _base_names(catalog)
@@ -169,11 +172,11 @@ def _base_names(catalog: list[SchemaInfo]) -> BaseNameMap:
     return names
 
 
-def _tasks(catalog: list[SchemaInfo], names: BaseNameMap) -> list[TableTask]:
+def _tasks(catalog: list[SchemaInfo], names: BaseNameMap, exact_json: bool) -> list[TableTask]:
     """Return one task for each table, or for each partition of a partitioned table."""
     return [
         TableTask(
-            TableSource(schema.name, table.name, tuple(table.stored_columns), table.read_order, part),
+            TableSource(schema.name, table.name, tuple(table.stored_columns), table.read_order, part, exact_json),
             names[(schema.name, table.name, part) if part else (schema.name, table.name)],
             rows,
             table.row_bytes,
@@ -192,7 +195,7 @@ def _write_all(
     names: BaseNameMap,
     bytes_per_chunk: int,
 ) -> None:
-    work = TaskQueue(_tasks(catalog, names))
+    work = TaskQueue(_tasks(catalog, names, options.exact_json))
     tables = [(schema.name, table.name) for schema in catalog for table in schema.tables]
     versions = read_table_versions(snapshot.control, tables) if options.allow_ddl else None
     readers = [
@@ -302,6 +305,7 @@ def _write_table(
         histograms=histograms.get((schema, name), []),
         time_zone=time_zone,
         mixed_columns=mixed,
+        json_columns=[column.name for column in table.stored_columns if column.type.lower() == "json"],
     )
     files.put(f"{base}.json", metadata.dump())
     files.put(f"{base}.sql", definition.encode())
@@ -408,6 +412,7 @@ def _manifest(
         cluster_spec=options.cluster_spec,
         owner=installation_id(),
         diverged=options.diverged,
+        json_types=options.exact_json,
     )
     for base in owner:
         manifest.chunks(base)

@@ -8,9 +8,11 @@ from dataclasses import dataclass
 from itertools import count
 from threading import Condition
 
+from steps.backups.dump_format.json_types import json_columns
 from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.layout import Chunk
 from steps.backups.dump_format.row_reader import Block, TableSource, read_rows
+from steps.backups.dumping.json_screen import JsonScreen
 from steps.backups.dumping.split_table import can_split, split_table
 from steps.backups.dumping.table_versions import TableLocks, Versions, table_changed
 from steps.backups.dumping.writer import BackupWriter
@@ -175,17 +177,22 @@ class Reader:
         locks.release(only_if_due=not self.work.is_empty)
 
     def _process(self, task: Task) -> None:
-        if isinstance(task, ChunkTask):
-            self.writer.chunk(
-                task.chunk, self._rows(task.source, task.keys), _keys_for_manifest(task.source, task.keys)
-            )
-        elif can_split(task.source):
-            self._split(task)
-        else:
+        source = task.source
+        if isinstance(task, TableTask):
+            if can_split(source):
+                self._split(task)
+                return
             self.work.cut()
-            whole = task.source.whole
-            rows, manifest_keys = self._rows(task.source, whole), _keys_for_manifest(task.source, whole)
-            self.writer.chunks(task.base, rows, self.bytes_per_chunk, manifest_keys)
+        keys = task.keys if isinstance(task, ChunkTask) else source.whole
+        screen = JsonScreen(source, keys) if source.json_types and json_columns(source) else None
+        rows = screen.watch(self._rows(source, keys)) if screen else self._rows(source, keys)
+        if isinstance(task, ChunkTask):
+            self.writer.chunk(task.chunk, rows, _keys_for_manifest(source, keys))
+            files = [task.chunk.file]
+        else:
+            files = self.writer.chunks(task.base, rows, self.bytes_per_chunk, _keys_for_manifest(source, keys))
+        if screen:
+            screen.write_types(self.connection, self.writer, files)
 
     def _split(self, task: TableTask) -> None:
         ranges = split_table(self.connection, task.source, task.rows, task.row_bytes, self.bytes_per_chunk)

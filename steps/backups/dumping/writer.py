@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
+from itertools import islice
 from threading import BoundedSemaphore
 from types import TracebackType
 
@@ -91,8 +92,10 @@ class BackupWriter:
             stream.upload.abort()
             raise
 
-    def chunks(self, base: str, blocks: Iterable[Block], bytes_per_chunk: int, keys: KeyRange | None = None) -> None:
-        """Write an unknown number of rows, starting new chunks as needed.
+    def chunks(
+        self, base: str, blocks: Iterable[Block], bytes_per_chunk: int, keys: KeyRange | None = None
+    ) -> list[str]:
+        """Write an unknown number of rows, starting new chunks as needed, and return the names of their files.
 
         If the rows are in primary key order, `keys` is their overall key range.
 
@@ -123,6 +126,23 @@ class BackupWriter:
         except BaseException:
             stream.upload.abort()
             raise
+        return [Chunk(base, each, each == number).file for each in range(number + 1)]
+
+    def put_compressed(self, name: str, pieces: Iterable[bytes]) -> None:
+        """Write a zstd file, and record the size and the checksum of its content."""
+        upload, sha256, size = self.upload(name), hashlib.sha256(), 0
+        compressor, remaining = zstandard.ZstdCompressor(level=COMPRESSION_LEVEL).compressobj(), iter(pieces)
+        try:
+            while block := b"".join(islice(remaining, 1000)):
+                upload.write(compressor.compress(block))
+                sha256.update(block)
+                size += len(block)
+            upload.write(compressor.flush())
+            upload.finish()
+        except BaseException:
+            upload.abort()
+            raise
+        self._record(name, File(upload.size, upload.sha256, data_bytes=size, data_sha256=sha256.hexdigest()))
 
     def upload(self, name: str) -> Upload:
         """Start the upload of one file. Its name can be changed until the first part is sent."""

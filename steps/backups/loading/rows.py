@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, replace
 
 from steps.backups.dump_format.ddl_reader import create_table
@@ -18,6 +18,7 @@ from steps.backups.dump_format.source import Source
 from steps.backups.dump_format.stored_columns import UTC, zoned_columns
 from steps.backups.loading import state
 from steps.backups.loading.chunk_stream import ChunkRows, DamagedChunk, RowBatches
+from steps.backups.loading.json_documents import TypedDocuments
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.statements import EMPTY_ENUMS, LoadStatements, load_statements_for
 from steps.backups.loading.unlogged import IsAlone, NotAlone, mark_transaction, never_alone
@@ -156,6 +157,7 @@ def load_rows(
     # Index the tables by their names in the backup, because the chunks do not use the staging names.
     filled = {(t.chunks[0].schema, t.chunks[0].table): t for t in plan.tables if t.chunks}
     statements = {name: load_statements_for(table) for name, table in filled.items()}
+    typed = {name: load_statements_for(table, typed=True) for name, table in filled.items() if table.meta.json_columns}
     zones = {name: table.meta.time_zone or UTC for name, table in filled.items()}
     limit = min(TRANSACTION_BYTES, group_limit // 8)
     todo = [chunk for chunk in plan.chunks if chunk.file in unfinished]
@@ -168,11 +170,13 @@ def load_rows(
         with target.session() as connection:
             zone = UTC
             for chunk in chunks:
-                statement = statements[chunk.schema, chunk.table]
+                statement = (typed if chunk.types else statements)[chunk.schema, chunk.table]
                 if (table_zone := zones[chunk.schema, chunk.table]) != zone:
                     query(connection, "SET time_zone = %s", [zone := table_zone])
                 try:
-                    load_chunk(connection, source, restore, chunk, statement, limit, bar.advance, target.is_alone)
+                    load_chunk(
+                        connection, source, restore, chunk, statement, limit, bar.advance, target.is_alone, missing
+                    )
                 except DamagedChunk:
                     _mark_damaged(target, restore, chunk)
                     raise
@@ -215,6 +219,7 @@ def load_chunk(
     limit: int,
     advance: Callable[[int], None],
     is_alone: IsAlone = never_alone,
+    missing: MissingObjects | None = None,
 ) -> None:
     """Load the remaining rows of one chunk, in as many transactions as necessary.
 
@@ -224,6 +229,7 @@ def load_chunk(
         limit: Bytes of rows per transaction. It is reduced if the group rejects a transaction as too large.
         advance: Called with the number of bytes after each commit.
         is_alone: Returns whether rows may be loaded without binary logging (see `unlogged`).
+        missing: Records the JSON columns in which a document could be loaded only as text.
 
     Raises:
         DamagedChunk: The chunk does not match the dump's metadata. No further rows of it are committed.
@@ -236,7 +242,8 @@ def load_chunk(
         logged = not is_alone()
         query(connection, f"SET SESSION sql_mode = '{mode}', sql_log_bin = {logged:d}")
         try:
-            return _load(connection, source, restore, chunk, statement, limit, advance, None if logged else is_alone)
+            unlogged_while = None if logged else is_alone
+            return _load(connection, source, restore, chunk, statement, limit, advance, unlogged_while, missing)
         except NotAlone:
             continue
         except RowsRefused:
@@ -262,26 +269,35 @@ def _load(
     limit: int,
     advance: Callable[[int], None],
     unlogged_while: IsAlone | None,
+    missing: MissingObjects | None,
 ) -> None:
     query(connection, "START TRANSACTION")
     size, count, done = state.lock_chunk(connection, restore, chunk)
     if done:
         query(connection, "ROLLBACK")
         return
-    stream = source.open(chunk.file)
-    try:
-        rows = ChunkRows(chunk, stream)
+    with ExitStack() as stack:
+        rows = ChunkRows(chunk, stack.enter_context(closing(source.open(chunk.file))))
         rows.skip(size)
+        documents = None
+        if statement.json_columns:
+            columns = statement.json_columns
+            documents = stack.enter_context(TypedDocuments.open(connection, source, chunk, columns, size, count))
         batches = RowBatches(rows)
         more = batches.next_batch(limit)
         while True:
             added = 0
             if more:
-                count += load_batch(connection, chunk.file, statement, batches)
+                if documents:
+                    _report_inexact(missing, chunk, documents.prepare(limit))
+                loaded = load_batch(connection, chunk.file, statement, batches)
+                count += loaded
                 added = batches.size
                 size += added
                 # Read ahead before committing, so that a damaged file is detected before its last batch is committed.
                 more = batches.next_batch(limit)
+                if documents:
+                    documents.check(loaded, is_last=not more)
             if not more and chunk.rows is not None and count != chunk.rows:
                 raise DamagedChunk(
                     f"{chunk.file} contains {count} rows, but the backup lists {chunk.rows}. Restore from a "
@@ -299,8 +315,13 @@ def _load(
                 raise StepError(
                     f"Another process is loading {chunk.file} at the same time. Run only one restore at a time."
                 )
-    finally:
-        stream.close()
+
+
+def _report_inexact(missing: MissingObjects | None, chunk: ChunkFile, columns: list[str]) -> None:
+    reason = "some documents have a value that this server cannot create, and have only JSON's own types now"
+    for column in columns:
+        if missing:
+            missing.add("column", f"{chunk.schema}.{chunk.table}: {quoted(column)}", reason)
 
 
 def load_batch(connection: Connection, file: str, statement: LoadStatements, pieces: RowBatches) -> int:

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
 
 from steps.backups.dump_format import layout
 from steps.backups.dump_format.ddl_reader import computed_parts, create_table, enums_without_empty
 from steps.backups.dump_format.layout import InvalidDump
 from steps.backups.dump_format.metadata import TablePlan
 from steps.backups.dump_format.stored_columns import UTC, timestamp_columns
+from steps.backups.loading.json_documents import document_sql
 from steps.clients.mysql.connection import quoted
 
 DECODERS = ("FROM_BASE64", "UNHEX", "STRING_TO_VECTOR")
@@ -27,28 +28,36 @@ class LoadStatements:
             string causes one warning. This attribute is empty if the table has no such column.
         computed: Columns and keys that the server computes. A warning about one of them does not mean that a loaded
             value was changed.
+        json_columns: The columns whose documents the statements take from `TypedDocuments`, by position.
     """
 
     strict: str
     counting: str = ""
     computed: frozenset[str] = frozenset()
+    json_columns: Mapping[int, str] = field(default_factory=dict)
 
 
-def load_statements_for(table: TablePlan) -> LoadStatements:
+def load_statements_for(table: TablePlan, *, typed: bool = False) -> LoadStatements:
+    """Return the statements for a table. `typed` selects those for a chunk that has a types file."""
     definition = create_table(table.ddl) or ""
     enums = [name for name in enums_without_empty(definition) if name in table.meta.columns]
     times = [name for name in timestamp_columns(definition) if name in table.meta.columns]
     times = times if table.meta.time_zone not in ("", UTC) else []
-    counting = load_statement(table.meta, enums, times) if enums else ""
-    return LoadStatements(load_statement(table.meta, times=times), counting, computed_parts(definition))
+    documents = {at: name for at, name in enumerate(table.meta.columns) if typed and name in table.meta.json_columns}
+    strict = load_statement(table.meta, (), times, documents.values())
+    counting = load_statement(table.meta, enums, times, documents.values()) if enums else ""
+    return LoadStatements(strict, counting, computed_parts(definition), documents)
 
 
-def load_statement(table: layout.Table, counted: Collection[str] = (), times: Collection[str] = ()) -> str:
+def load_statement(
+    table: layout.Table, counted: Collection[str] = (), times: Collection[str] = (), documents: Collection[str] = ()
+) -> str:
     """Return the LOAD DATA statement for a table's chunks.
 
     Args:
         counted: ENUM columns in which to count empty strings. The user variable `EMPTY_ENUMS` holds the count.
         times: TIMESTAMP columns to mark as UTC. Needed if the session's time zone is not UTC.
+        documents: JSON columns whose documents may have been rebuilt with their types.
     """
     if table.dialect != (known := layout.Table("", "", []).dialect):
         raise InvalidDump(
@@ -70,6 +79,9 @@ def load_statement(table: layout.Table, counted: Collection[str] = (), times: Co
             # Append the UTC offset to the value, so that the session's time zone has no effect.
             # Zero dates are left unchanged, because they cannot have an offset.
             sources[name] = f"IF({variable} LIKE '0000%', {variable}, CONCAT({variable}, '{UTC}'))"
+        if name in documents:
+            variable = variables[name] = f"@v{number}"
+            sources[name] = document_sql(number, variable)
     columns = ", ".join(variables.get(name) or quoted(name) for name in table.columns)
     decoded = ", ".join(f"{quoted(name)} = {source}" for name, source in sources.items())
     return (

@@ -50,6 +50,7 @@ class Move:
         frozen_at: Unix time from which the source has accepted no writes.
         downtime: Seconds from then until the cluster was opened.
         status: The channel's state at `status_at`, for `tiphys clusters`, which cannot connect to MySQL.
+        json_types: Whether the copy has kept the types of the values in JSON documents.
     """
 
     cluster: str
@@ -76,6 +77,7 @@ class Move:
     status: str = ""
     status_at: str = ""
     lag: int | None = None
+    json_types: bool = False
 
     @property
     def is_cutting_over(self) -> bool:

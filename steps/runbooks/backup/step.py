@@ -113,6 +113,12 @@ class BackupOptions(TargetOptions):
         help="Back up the member in `server`, a pod name or `primary`, even if it has diverged or left the group. "
         "Such a backup lacks data that only the other members have, and `latest` skips it.",
     )
+    exact_json: bool = option_field(
+        type=click.BOOL,
+        default=True,
+        help="Keep the types of decimal, temporal and binary values in JSON documents. If false, a dump reads such "
+        "tables faster, but these values are restored as doubles and strings.",
+    )
 
     def check(self) -> None:
         """Raise BadParameters if the options conflict."""
@@ -187,6 +193,7 @@ def backup(options: BackupOptions) -> BackupOutputs:
             cluster_spec=cluster_spec,
             physical=options.method == PHYSICAL,
             diverged=diverged,
+            exact_json=options.exact_json,
         )
         with fail_on_sigterm() if job.physical else nullcontext():
             manifest, seconds = back_up(job)
@@ -254,6 +261,7 @@ class BackupJob:
         cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
         physical: Whether to write a physical backup, which ignores `selection` and `bytes_per_chunk`.
         diverged: Whether the members have different data. The backup is then marked, and `latest` skips it.
+        exact_json: Whether a dump records the types of the values in JSON documents.
     """
 
     topology: Topology
@@ -271,6 +279,7 @@ class BackupJob:
     cluster_spec: dict[str, Any] | None = None
     physical: bool = False
     diverged: bool = False
+    exact_json: bool = True
 
 
 def back_up(job: BackupJob) -> tuple[Manifest, float]:
@@ -364,6 +373,7 @@ def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
         allow_ddl=True,
         diverged=job.diverged,
         disabled_events=frozenset(statuses) - events,
+        exact_json=job.exact_json,
     )
     with (
         # Hold a lease on the backup. Without one, prune-backups deletes an unfinished backup after a day of no writes.

@@ -47,7 +47,7 @@ def read_table(connection: Connection, table: Table) -> TableSource:
     columns = parse_columns(query(connection, stored, table))
     select = f"SELECT column_name, sub_part, collation FROM information_schema.statistics {_OF_TABLE}"
     key = query(connection, f"{select} AND index_name = 'PRIMARY' ORDER BY seq_in_index", table)
-    return TableSource(*table, tuple(columns), primary_key_of(key, columns))
+    return TableSource(*table, tuple(columns), primary_key_of(key, columns), json_types=True)
 
 
 class _Unconfirmed(Exception):

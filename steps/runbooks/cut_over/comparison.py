@@ -82,7 +82,8 @@ class Comparison:
             self.equal = {name: found for name, found in self.equal.items() if found[0] == versions.get(name)}
             names = [name for name in theirs.tables if name not in self.equal]
             estimate = sum(theirs.tables[name].rows for name in names)
-            expected = checksum_snapshot(snapshot.readers, list(map(theirs.rows_of, names)), RateLimiter(0), estimate)
+            tables = [theirs.rows_of(name, channel.move.json_types) for name in names]
+            expected = checksum_snapshot(snapshot.readers, tables, RateLimiter(0), estimate)
             results = map_in_threads(lambda readers: checksum_again(readers, expected), members.values())
         with self.source.session() as connection:
             later = read_versions(connection, names)
@@ -97,8 +98,8 @@ class Comparison:
                 differences.append(f"table {name} on {', '.join(pods)} {details[pods[0]]}")
         if not differences and len(self.equal) < len(theirs.tables):
             raise SnapshotLost("DDL on the source has changed tables during the comparison.")
-        rows, tables = counted(sum(rows for _, rows in self.equal.values()), "row"), counted(len(self.equal), "table")
-        self.summary = f"{rows} in {tables} equal the source on {counted(len(members), 'member')} at {position}."
+        rows, equal = counted(sum(rows for _, rows in self.equal.values()), "row"), counted(len(self.equal), "table")
+        self.summary = f"{rows} in {equal} equal the source on {counted(len(members), 'member')} at {position}."
         return differences
 
     def _connect(self, stack: ExitStack, address: str) -> Connection:

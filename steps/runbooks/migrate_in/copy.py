@@ -47,7 +47,7 @@ def copy_schemas(kube: Kube, move: Move, source: SourceServer, parallel: int) ->
         if not move.file:
             take = partial(source.snapshot, schemas)
             taken = repeat_after_ddl(lambda: dump.write_snapshot(take, schemas, "the source", allow_ddl=True))
-            move = update(kube, move, file=taken.binlog_file, offset=taken.binlog_position)
+            move = update(kube, move, file=taken.binlog_file, offset=taken.binlog_position, json_types=True)
         if not move.executed:
             if not dump.is_complete():
                 raise StepError("The dump of the interrupted copy was deleted.", None, [move.start_over()])

@@ -100,7 +100,8 @@ class Transfer:
 
             readers = connect(self.scratch, "START TRANSACTION READ ONLY")
             inventory = read_inventory(readers[0], _selection(self.request))
-            tables = [inventory.rows_of(name) for name in inventory.tables if name[1:] in self.request.tables]
+            typed = self.read_plan().json_types
+            tables = [inventory.rows_of(name, typed) for name in inventory.tables if name[1:] in self.request.tables]
             rows = sum(table.rows for table in inventory.tables.values())
             expected = checksum_snapshot(readers, tables, RateLimiter(0), rows)
             moved = [replace(item, table=replace(item.table, schema=schemas[item.table.schema])) for item in expected]

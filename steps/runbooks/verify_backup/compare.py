@@ -70,6 +70,7 @@ class SourceComparison:
         copy: The scratch cluster's primary.
         live: Returns the addresses and credentials of the source's servers.
         operator_accounts: The operator's and the Routers' accounts that the backup records.
+        json_types: Whether the backup has kept the types of the values in JSON documents.
 
     Attributes:
         result: The findings so far. They stay valid if `run` raises an error.
@@ -83,7 +84,9 @@ class SourceComparison:
         live: LiveCluster,
         options: CompareOptions,
         operator_accounts: tuple[str, ...] = (),
+        json_types: bool = False,
     ) -> None:
+        self._json_types = json_types
         self._archive, self._backup, self._copy = archive, backup, copy
         self._live, self._options = live, options
         self._selection = Selection(operator_accounts=operator_accounts)
@@ -151,7 +154,13 @@ class SourceComparison:
             self._selection = replace(self._selection, exclude=self._backup.exclude, exclude_users=users)
             limiter = RateLimiter(options.rate_limit * 1e6)
             return read_source(
-                server, credentials, self._selection, self._settled, parallel=options.parallel, limiter=limiter
+                server,
+                credentials,
+                self._selection,
+                self._settled,
+                parallel=options.parallel,
+                limiter=limiter,
+                json_types=self._json_types,
             )
         except StepError as error:
             return error

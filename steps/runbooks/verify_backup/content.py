@@ -13,7 +13,7 @@ from steps.backups.dump_format import layout
 from steps.backups.dump_format.ddl_reader import create_table
 from steps.backups.dump_format.histograms import read_histograms
 from steps.backups.dump_format.metadata import RestorePlan, TablePlan
-from steps.backups.dump_format.reread import reread_chunk
+from steps.backups.dump_format.reread import reread_chunk, reread_types
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import read_libraries
 from steps.backups.dump_format.source import Source, read_all
@@ -135,6 +135,9 @@ def _tasks(
             yield _Task(table.name, 0, _count_uncompared(lock))
         else:
             yield _Task(table.name, chunk.data_bytes, _compare_chunk(table, chunk.file, file, lock, advance))
+            if chunk.types:
+                types = manifest.files[chunk.types.file]
+                yield _Task(table.name, chunk.data_bytes, _compare_types(table, chunk.file, file, types, lock))
 
 
 def _count_uncompared(lock: threading.Lock) -> Callable[[Connection, _TableFindings], None]:
@@ -161,6 +164,20 @@ def _compare_chunk(
                 found.bad.append(f"the restored rows of {name} have {size} bytes, but {file.data_bytes} in the backup")
             else:
                 found.bad.append(f"the restored rows of {name} have the expected size but different content")
+
+    return work
+
+
+def _compare_types(
+    table: TablePlan, name: str, file: File, types: File, lock: threading.Lock
+) -> Callable[[Connection, _TableFindings], None]:
+    def work(connection: Connection, found: _TableFindings) -> None:
+        sha256 = hashlib.sha256()
+        for part in reread_types(connection, table.meta.schema, table.meta.table, file):
+            sha256.update(part)
+        if sha256.hexdigest() != types.data_sha256:
+            with lock:
+                found.bad.append(f"values in the restored JSON documents of {name} have other types than in the backup")
 
     return work
 

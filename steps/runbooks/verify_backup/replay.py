@@ -110,7 +110,8 @@ def check_archive(
         if compare:
             manifest = Manifest.parse(bucket.get(backup_prefix(backup.name) + MANIFEST), physical=True)
             accounts = manifest.settings.operator_accounts
-            comparison = SourceComparison(extent.archive, backup, scratch, live, compare, accounts)
+            typed = manifest.json_types or bool(manifest.physical)
+            comparison = SourceComparison(extent.archive, backup, scratch, live, compare, accounts, typed)
             comparison.run(recovery.advance)
         if recovery.result.transactions is None:
             recovery.advance()

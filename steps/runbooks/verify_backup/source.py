@@ -97,6 +97,7 @@ def read_source(
     *,
     parallel: int,
     limiter: RateLimiter,
+    json_types: bool = False,
 ) -> SourceSnapshot:
     """Read definitions and accounts under the instance lock, then release it and checksum the tables.
 
@@ -104,6 +105,7 @@ def read_source(
         settled: Tables that were already compared. They are skipped unless DDL has changed them since.
         parallel: Number of connections that read rows.
         limiter: Limits the bytes of rows read per second.
+        json_types: Whether the checksums include the types of the values in JSON documents.
 
     Raises:
         StepError: The server is unavailable, or too busy for a snapshot.
@@ -125,7 +127,8 @@ def read_source(
             log("snapshot-taken", server=server.pod, gtid_executed=snapshot.gtid_executed, lock_seconds=locked)
             names = [name for name, version in versions.items() if settled.get(name) != version]
             rows = sum(inventory.tables[name].rows for name in names)
-            checksums = checksum_snapshot(snapshot.readers, list(map(inventory.rows_of, names)), limiter, rows)
+            tables = [inventory.rows_of(name, json_types) for name in names]
+            checksums = checksum_snapshot(snapshot.readers, tables, limiter, rows)
     except ServerBusy as error:
         raise Temporary(f"{error.reason}. Run the verification again when the server is less busy.") from error
     with session(server.address, SERVER_PORT, credentials, what=server.pod, read_timeout=900) as connection:
