@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
-from steps.cluster.topology import Topology
+from steps.cluster.topology import Topology, query_view
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.polling import poll
@@ -26,8 +26,18 @@ def wait_until_applied(topology: Topology, credentials: Credentials, gtids: str)
         )
 
 
-def wait_for_members(read: Callable[[], Topology], before: Topology, credentials: Credentials, gtids: str) -> str:
-    """Call `wait_until_applied`, and return the secondaries of `before` that have left the group and do not rejoin."""
+def wait_for_members(
+    read: Callable[[], Topology],
+    before: Topology,
+    credentials: Credentials,
+    gtids: str,
+    failures: Callable[[], str] = lambda: "",
+) -> str:
+    """Call `wait_until_applied`, and return the secondaries of `before` that have left the group and do not rejoin.
+
+    Args:
+        failures: Describes the members that cannot rejoin. If there are any, that text is returned at once.
+    """
 
     def lost() -> str:
         now = read()
@@ -41,6 +51,8 @@ def wait_for_members(read: Callable[[], Topology], before: Topology, credentials
             # The group needs some seconds to notice that a member has failed.
             if not any(lost() for _ in poll(15, interval=2)):
                 raise
+        if failed := failures():
+            return failed
         if not (pods := lost()):
             break
     return pods
@@ -49,6 +61,11 @@ def wait_for_members(read: Callable[[], Topology], before: Topology, credentials
 def _wait(host: str, member: str, credentials: Credentials, gtids: str) -> bool:
     with session(host, SERVER_PORT, credentials, what=member, read_timeout=APPLY_SECONDS + 10) as connection:
         query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
-        rows = query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, %s)", [gtids, APPLY_SECONDS])
-        log("transactions-applied" if rows[0][0] == 0 else "transactions-delayed", member=member)
-        return bool(rows[0][0] == 0)
+        for _ in poll(APPLY_SECONDS, interval=0):
+            if not query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, %s)", [gtids, min(2, APPLY_SECONDS)])[0][0]:
+                log("transactions-applied", member=member)
+                return True
+            if any(each.state == "ERROR" for each in query_view(connection).members):
+                raise Temporary(f"All rows are committed, but {member} left the group before it had applied them.")
+        log("transactions-delayed", member=member)
+        return False

@@ -56,6 +56,12 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: exact-json
+        description: Keep the types of decimal, temporal and binary values in JSON documents. If false, a dump reads such tables faster, but these values are restored as doubles and strings.
+        enum:
+          - "true"
+          - "false"
+        value: "true"
   artifactGC:
     strategy: Never
   entrypoint: backup
@@ -156,6 +162,7 @@ spec:
           - "--lock-timeout={{inputs.parameters.lock-timeout}}"
           - "--memory={{inputs.parameters.memory}}"
           - "--allow-diverged={{inputs.parameters.allow-diverged}}"
+          - "--exact-json={{inputs.parameters.exact-json}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -318,6 +325,7 @@ spec:
           - name: lock-timeout
           - name: memory
           - name: allow-diverged
+          - name: exact-json
       outputs:
         parameters:
           - name: backup
@@ -350,6 +358,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/omitted
+          - name: inexact
+            description: Columns and accounts that a dump cannot hold exactly, each with the reason.
+            globalName: inexact
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/inexact
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next

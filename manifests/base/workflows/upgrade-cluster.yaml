@@ -424,6 +424,7 @@ spec:
           - "--lock-timeout={{inputs.parameters.lock-timeout}}"
           - "--memory={{inputs.parameters.memory}}"
           - "--allow-diverged={{inputs.parameters.allow-diverged}}"
+          - "--exact-json={{inputs.parameters.exact-json}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -597,6 +598,7 @@ spec:
           - name: lock-timeout
           - name: memory
           - name: allow-diverged
+          - name: exact-json
           - name: can-ask
             value: "false"
       outputs:
@@ -631,6 +633,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/omitted
+          - name: inexact
+            description: Columns and accounts that a dump cannot hold exactly, each with the reason.
+            globalName: inexact
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/inexact
           - name: asks-approval
             valueFrom:
               default: "false"
@@ -1197,6 +1205,8 @@ spec:
                   value: "256"
                 - name: allow-diverged
                   value: "false"
+                - name: exact-json
+                  value: "true"
             template: backup
             when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} != true && ({{steps.check-upgrade.outputs.parameters.goes-on}} == true && {{steps.check-upgrade.outputs.parameters.needs-backup}} == true)'
         - - name: upgrade-cluster

@@ -90,6 +90,7 @@ class Manifest:
         owner: ID of the writing installation (see :mod:`steps.clients.kube.installation`). Older backups have none.
         diverged: Whether the cluster's members had different data, so that the backup has only that of `pod`.
         json_types: Whether the dump has a types file for each chunk whose JSON documents need one.
+        inexact: The objects that a restore may change, each with the reason.
     """
 
     name: str
@@ -117,6 +118,7 @@ class Manifest:
     owner: str = ""
     diverged: bool = False
     json_types: bool = False
+    inexact: tuple[str, ...] = ()
 
     @property
     def rows(self) -> int:
@@ -164,6 +166,7 @@ class Manifest:
                 "tables": self.tables,
                 "keyless": self.keyless,
                 **({"jsonTypes": True} if self.json_types else {}),
+                **({"inexact": list(self.inexact)} if self.inexact else {}),
                 "method": self.method,
                 "encryption": self.encryption,
                 "program": self.program,
@@ -234,6 +237,7 @@ class Manifest:
                 owner=str(document.get("owner") or ""),
                 diverged=bool(document.get("diverged")),
                 json_types=bool(document.get("jsonTypes")),
+                inexact=tuple(str(item) for item in document.get("inexact") or ()),
             )
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise InvalidDump(

@@ -11,6 +11,7 @@ from steps.backups.comparison.definitions import describe_difference, objects_of
 from steps.backups.dump_format import ddl_writer
 from steps.backups.dump_format.columns import as_text
 from steps.backups.dump_format.ddl_reader import Statement, statements
+from steps.backups.dump_format.limits import with_second_password
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.dump_format.row_reader import TableSource, set_up_session
 from steps.backups.dump_format.server_schema import (
@@ -31,7 +32,6 @@ from steps.cluster.operator.accounts import names_on_server
 
 _USER_COLUMNS = f"information_schema.columns WHERE table_schema NOT IN {SYSTEM_SCHEMAS}"
 _VIRTUAL = f"SELECT table_schema, table_name, column_name FROM {_USER_COLUMNS} AND extra LIKE 'VIRTUAL GENERATED%'"
-_SECOND_PASSWORD = "SELECT user, host FROM mysql.user WHERE user_attributes->'$.additional_password' IS NOT NULL"
 _COLUMNS = (
     "SELECT table_schema, table_name, SUM(CRC32(CONCAT_WS(',', ordinal_position, HEX(column_name), HEX(column_type))))"
     f" FROM {_USER_COLUMNS} GROUP BY 1, 2"
@@ -100,7 +100,7 @@ def read_inventory(connection: Connection, selection: Selection) -> Inventory:
     # The selection has the names of the source's operator and Router accounts, but a scratch cluster has its own.
     own = names_on_server(connection)
     accounts = [account for account in read_accounts(connection, selection) if account[0] not in own]
-    second = {(as_text(user), as_text(host)) for user, host in query(connection, _SECOND_PASSWORD)}
+    second = with_second_password(connection)
     return Inventory(
         tables={ObjectName("table", item.schema, item.name): item for schema in catalog for item in schema.tables},
         definitions={name: _definition(connection, name) for schema in catalog for name in _names(schema)},

@@ -16,6 +16,7 @@ from steps.backups.dump_format import ddl_writer, layout
 from steps.backups.dump_format.columns import decoders
 from steps.backups.dump_format.histograms import read_histograms
 from steps.backups.dump_format.layout import BaseNames
+from steps.backups.dump_format.limits import inexact_accounts, inexact_columns, with_second_password
 from steps.backups.dump_format.row_reader import TableSource
 from steps.backups.dump_format.server_schema import (
     SchemaInfo,
@@ -141,9 +142,9 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
             # prune-backups needs the backup's namespace but cannot decrypt @.json, so store it in a marker object.
             if cipher:
                 writer.mark(f"{OPERATOR_REQUESTS}/{order.name}", layout.dumps(origin_fields(order.namespace)))
-            _write_all(writer, moment, order, catalog, names, bytes_per_chunk)
+            inexact = _write_all(writer, moment, order, catalog, names, bytes_per_chunk)
             moment.check()
-            manifest = _manifest(writer, moment, order, catalog, names)
+            manifest = replace(_manifest(writer, moment, order, catalog, names), inexact=tuple(inexact))
             check_objects(bucket, prefix, manifest)
             if sealed:
                 writer.end(manifest)
@@ -194,7 +195,8 @@ def _write_all(
     catalog: list[SchemaInfo],
     names: BaseNameMap,
     bytes_per_chunk: int,
-) -> None:
+) -> list[str]:
+    """Write all files but the last two, and return the objects that the dump does not hold exactly."""
     work = TaskQueue(_tasks(catalog, names, options.exact_json))
     tables = [(schema.name, table.name) for schema in catalog for table in schema.tables]
     versions = read_table_versions(snapshot.control, tables) if options.allow_ddl else None
@@ -205,7 +207,7 @@ def _write_all(
     with ThreadPoolExecutor(max_workers=len(readers)) as pool:
         running = [pool.submit(reader.run) for reader in readers]
         try:
-            _write_definitions(writer, snapshot, options, catalog, names)
+            inexact = _write_definitions(writer, snapshot, options, catalog, names)
             if options.allow_ddl:
                 snapshot.unlock()
             # Check the connection regularly, so that losing it fails the backup at once instead of hours later.
@@ -218,11 +220,12 @@ def _write_all(
     if errors:
         # Raise the root cause rather than the ReaderStopped errors that it triggered.
         raise next((error for error in errors if not isinstance(error, ReaderStopped)), errors[0])
+    return inexact
 
 
 def _write_definitions(
     writer: BackupWriter, snapshot: Snapshot, options: DumpOptions, catalog: list[SchemaInfo], names: BaseNameMap
-) -> None:
+) -> list[str]:
     connection = snapshot.control
     header = ddl_writer.Header(snapshot.hostname, snapshot.version.split("-")[0])
     accounts = read_accounts(connection, options.selection)
@@ -232,9 +235,13 @@ def _write_definitions(
     writer.put(layout.USERS_SQL, ddl_writer.users(connection, header, accounts).encode())
     histograms = read_histograms(connection) | options.histograms
     multifile = _has_libraries(catalog)
+    inexact = inexact_accounts(with_second_password(connection).intersection(accounts))
     with SmallFiles(writer.put) as files:
         for schema in catalog:
-            _write_schema(files, connection, header, options, schema, names, histograms, multifile=multifile)
+            _write_schema(files, connection, header, options, schema, names, multifile=multifile)
+            for table in schema.tables:
+                inexact += _write_table(files, connection, header, table, names, histograms, options.exact_json)
+    return inexact
 
 
 def _has_libraries(catalog: list[SchemaInfo]) -> bool:
@@ -249,7 +256,6 @@ def _write_schema(
     options: DumpOptions,
     schema: SchemaInfo,
     names: BaseNameMap,
-    histograms: Histograms,
     *,
     multifile: bool,
 ) -> None:
@@ -271,8 +277,6 @@ def _write_schema(
     texts = ddl_writer.schema_files(connection, header, schema, enabled, multifile=multifile, disabled=disabled)
     for suffix, text in texts.items():
         files.put(f"{base}.{suffix}", text.encode())
-    for table in schema.tables:
-        _write_table(files, connection, header, table, names, histograms)
     for view in schema.views:
         base = names[(name, view)]
         files.put(f"{base}.pre.sql", ddl_writer.view_placeholder(connection, header, name, view).encode())
@@ -286,7 +290,8 @@ def _write_table(
     table: TableInfo,
     names: BaseNameMap,
     histograms: Histograms,
-) -> None:
+    exact_json: bool,
+) -> list[str]:
     schema, name = table.schema, table.name
     base = names[(schema, name)]
     if table.engine.upper() != "INNODB":
@@ -312,6 +317,7 @@ def _write_table(
     if table.triggers:
         text = ddl_writer.triggers(connection, header, schema, name, table.triggers)
         files.put(f"{base}.triggers.sql", text.encode())
+    return inexact_columns(f"{schema}.{name}", definition, json_types=exact_json, mixed_zones=mixed)
 
 
 def _instance(

@@ -7,6 +7,7 @@ import time
 
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.dump_format.metadata import RestorePlan
+from steps.backups.loading.appliers import ApplierWatch
 from steps.backups.loading.rows import Target
 from steps.backups.loading.unlogged import purge_binary_logs
 from steps.clients.mysql.connection import Credentials
@@ -18,6 +19,7 @@ from steps.cluster.operator.old_volumes import MOST_SERVERS, leftover_claims
 from steps.cluster.policy.declared import may_be_on
 from steps.cluster.spec import gitops
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.topology import server_addresses
 from steps.cluster.waiting import ClusterSnapshot, wait_until
 from steps.core import polling
 from steps.core.errors import Temporary
@@ -121,7 +123,11 @@ def wait_for_members(kube: Kube, cluster: str, credentials: Credentials, load_se
     resource, cloned = kube.cluster(cluster), ClonedServers(kube, credentials)
     instances, routers = resource.server_count, resource.router_count
 
+    appliers = ApplierWatch(cluster, lambda: server_addresses(kube.servers(cluster)), credentials)
+    appliers.extend()  # The cluster is new, so any error comes from its restore.
+
     def unmet(snapshot: ClusterSnapshot) -> str:
+        appliers.check_if_due()
         cloned.replace_forgotten(snapshot)
         return snapshot.missing(instances, routers) or "; ".join(snapshot.pending.reasons())
 

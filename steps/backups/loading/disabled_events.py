@@ -12,6 +12,7 @@ from typing import Any
 from steps.backups.catalog.foreign_dumps import log_disabled_events
 from steps.backups.dump_format.ddl_reader import statements
 from steps.backups.dump_format.metadata import RestorePlan
+from steps.backups.loading.read_only import writable
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, unquoted
 from steps.cluster.events.status import DISABLED, Event, set_status
@@ -67,7 +68,7 @@ def read_events(connection: Connection) -> list[tuple[Any, ...]]:
 
 def alter_event(target: Target, event: tuple[Any, ...], status: str) -> None:
     """Set an event's status to ENABLE or DISABLE. `event` is a row returned by `read_events`."""
-    with target.session() as session:
+    with target.session() as session, writable(session, event[0]):
         set_status(session, Event(*event), status)
 
 

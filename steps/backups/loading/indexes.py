@@ -13,13 +13,15 @@ The order of a table's indexes is preserved, because the optimizer picks the fir
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
+from functools import cache
 
 from steps.backups.dump_format.ddl_reader import Statement, create_table, statements
 from steps.backups.dump_format.metadata import RestorePlan, TablePlan
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import Target
+from steps.backups.loading.sort_space import sort_bytes
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, refuses_statement, unquoted
 from steps.core.log import log
 from steps.core.threads import map_in_threads
@@ -38,7 +40,7 @@ ALTER_TIMEOUT_SECONDS = 24 * 3600.0
 MIN_BYTES = 8 * 1024 * 1024
 """Size in bytes below which a table's indexes are not deferred, because a separate ALTER TABLE would be slower."""
 MAX_BYTES = 1024**3
-"""Size above which they are not deferred either. Each member sorts them in `tmpdir`, on its node's root disk."""
+"""Size above which they are deferred only if each member is known to have room for the sort (see `sort_space`)."""
 
 
 @dataclass(frozen=True)
@@ -92,9 +94,11 @@ def split_definition(sql: str, referenced: Collection[str] = ()) -> SplitDefinit
 class DeferredIndexes:
     """Decides which indexes to defer, that is, to add only after a table's rows are loaded."""
 
-    def __init__(self, plan: RestorePlan, *, smallest: int = MIN_BYTES) -> None:
+    def __init__(
+        self, plan: RestorePlan, *, smallest: int = MIN_BYTES, sort_room: Callable[[], int] = lambda: 0
+    ) -> None:
         self._referenced: dict[tuple[str, str], set[str]] = {}
-        self._smallest = smallest
+        self._smallest, self._sort_room = smallest, cache(sort_room)
         for table in plan.tables:
             for line in (create_table(table.ddl) or "").split("\n"):
                 if found := _FOREIGN.match(line):
@@ -109,13 +113,13 @@ class DeferredIndexes:
 
     def without(self, table: TablePlan) -> list[Statement]:
         """Return the statements of a table's DDL file, with the deferred parts removed from CREATE TABLE."""
-        original, reduced = create_table(table.ddl), self.of(table).create
-        return [
-            replace(statement, sql=reduced)
-            if statement.sql == original and table.data_bytes <= MAX_BYTES
-            else statement
-            for statement in statements(table.ddl)
-        ]
+        original, parts = create_table(table.ddl) or "", self.of(table)
+        if parts.keys and table.data_bytes > MAX_BYTES:
+            needed = sort_bytes(original, parts.keys.values(), table.rows or table.data_bytes // 8, table.data_bytes)
+            if needed > self._sort_room():
+                log("indexes-not-deferred", table=table.name, sort_bytes=needed, room_bytes=self._sort_room())
+                return list(statements(table.ddl))
+        return [replace(each, sql=parts.create) if each.sql == original else each for each in statements(table.ddl)]
 
 
 def add_indexes(
@@ -130,13 +134,17 @@ def add_indexes(
     todo.sort(key=lambda pair: pair[0].data_bytes, reverse=True)
     if not todo:
         return
-    added = sum(map_in_threads(lambda pair: _add_keys(target, pair[0], pair[1].keys, missing), todo, parallel))
+    # The room for sorting was checked for one large table at a time.
+    added = sum(_add_keys(target, table, each.keys, missing) for table, each in todo if table.data_bytes > MAX_BYTES)
+    small = [(table, each.keys) for table, each in todo if table.data_bytes <= MAX_BYTES]
+    added += sum(map_in_threads(lambda pair: _add_keys(target, *pair, missing), small, parallel))
     # Add the foreign keys one table at a time, because adding a key also locks its parent table.
     foreign = sum(_add_foreign(target, table, deferred.foreign, missing) for table, deferred in todo)
     log("indexes-added", tables=len(todo), indexes=added, foreign_keys=foreign)
 
 
 def _add_keys(target: Target, table: TablePlan, deferred: dict[str, str], missing: MissingObjects) -> int:
+    target.check_appliers()
     existing_sql = (
         "SELECT DISTINCT index_name FROM information_schema.statistics WHERE table_schema = %s AND table_name = %s"
     )

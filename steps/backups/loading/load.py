@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import re
 import time
 import uuid
@@ -16,6 +17,7 @@ from steps.backups.loading import state as restore_state
 from steps.backups.loading.disabled_events import with_disabled_events
 from steps.backups.loading.grants import grant_privileges
 from steps.backups.loading.missing import MissingObjects, describe_missing, read_missing
+from steps.backups.loading.read_only import read_only_in_dump, read_only_on_server, set_read_only
 from steps.backups.loading.resume import find_resumable
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import prepare_cluster
@@ -24,8 +26,10 @@ from steps.backups.loading.stored_request import Parameters, save_parameters
 from steps.backups.loading.strict_mode import require_strict_tables
 from steps.backups.loading.tables import load_tables, refuse_incomplete
 from steps.backups.swap import displaced_tables
+from steps.backups.swap.displaced_tables import READ_ONLY, Move
 from steps.backups.swap.old_rows import describe_old_rows
 from steps.backups.swap.replace import Hooks, discard, replace_tables
+from steps.backups.swap.short_locks import with_short_locks
 from steps.clients.mysql.connection import Connection, query
 from steps.cluster.restores.scope import ExistingObjects, read_existing_objects
 from steps.cluster.restores.state import LOCK, PHASES, REPLACE_PHASES, ROLLING_BACK, SCHEMA, Restore, read_restores
@@ -125,6 +129,7 @@ def restore_from(
     plan: RestorePlan | None = None,
     hooks: Hooks | None = None,
     parameters: Parameters | None = None,
+    keep_read_only: bool = True,
 ) -> RestoreOutputs:
     """Restore a dump into the group whose primary is `target`.
 
@@ -142,6 +147,7 @@ def restore_from(
         keep_events_disabled: Create scheduled events with the status DISABLED.
         plan: The objects to restore, instead of those that `only` and `tables` select.
         parameters: The run's parameters, which are stored with a new restore.
+        keep_read_only: Make the schemas READ ONLY that were so in the backup.
 
     Raises:
         Refused: The restore would overwrite data, or the cluster cannot load the dump. Nothing was changed.
@@ -175,6 +181,10 @@ def restore_from(
             require_strict_tables(target, plan)
         prepare_cluster(target, plan, accept_missing=accept_missing)
         state = _begin(connection, target, plan, options, keep_children=bool(hooks), parameters=parameters)
+        if target.appliers:
+            target.appliers.extend(restore_state.seconds_since_start(connection, state))
+        if accept_missing:
+            target = dataclasses.replace(target, appliers=None)
         if state.phase != "done":
             if state.phase in REPLACE_PHASES:
                 replace_tables(connection, source, target, plan, state, parallel, accept_missing, hooks)
@@ -186,9 +196,13 @@ def restore_from(
                 taken = gtids.take_over(target, plan.instance.gtid_executed)
                 restore_state.save_value(connection, state, "gtids", taken)
             restore_state.enter_phase(connection, state, "done")
+        aside = displaced_tables.read_displaced(connection, state)
+        # A whole schema gets the option of the backup, and one that only received tables gets its own back.
+        lifted = [move.schema for move in aside.of(READ_ONLY) if move.schema not in plan.scope.schemas]
+        if read_only := [*lifted, *(read_only_in_dump(plan) if keep_read_only else ())]:
+            with_short_locks(target, read_only, lambda worker: set_read_only(worker, read_only, is_on=True))
         rows = sum(restore_state.loaded_rows(connection, state).values())
         seconds = next(restore.seconds for restore in read_restores(connection) if restore.id == state.id)
-        aside = displaced_tables.read_displaced(connection, state)
         missing = read_missing(connection, state.id)
         wanted, absent = state.accounts or [], objects.missing_accounts(connection, plan)
     old_schemas = ",".join(aside.schemas.values())
@@ -332,6 +346,9 @@ def _begin(
         # Skip the backup's accounts, because their old credentials could give access to this cluster's other schemas.
         log("accounts-skipped", accounts=accounts, because="the cluster has other schemas", schemas=unrelated)
         accounts = []
+    staged = options.replace and not options.must_be_empty and bool(plan.schemas)
+    moves = displaced_tables.plan_moves(connection, plan.scope, existing, restore_id, keep_children, plan.coverage)
+    read_only = read_only_on_server(connection, [schema.name for schema in plan.schemas]) if staged else []
     state = restore_state.begin_restore(
         connection,
         plan,
@@ -339,9 +356,9 @@ def _begin(
         options.invisible_key,
         accounts,
         gtids=("wanted" if options.take_gtids else "not-asked") if new else "not-new",
-        aside=displaced_tables.plan_moves(connection, plan.scope, existing, restore_id, keep_children, plan.coverage),
+        aside=[*moves, *(Move(READ_ONLY, schema, "", "", "") for schema in read_only)],
         restore_id=restore_id,
-        staged=options.replace and not options.must_be_empty and bool(plan.schemas),
+        staged=staged,
     )
     save_parameters(connection, state.id, parameters)
     return state

@@ -8,16 +8,20 @@ from dataclasses import replace as replaced
 from functools import partial
 
 from steps.backups.catalog.foreign_dumps import log_disabled_events
+from steps.backups.loading.appliers import ApplierWatch
 from steps.backups.loading.load import RestoreOutputs
 from steps.backups.loading.rows import Target
+from steps.backups.loading.sort_space import read_sort_room
 from steps.backups.loading.stranded_servers import release_servers
 from steps.backups.loading.unlogged import IsAlone
+from steps.backups.loading.write_set_history import short_history
 from steps.clients.mysql.connection import Credentials, query
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import require_writable
 from steps.cluster.credentials import root_credentials
 from steps.cluster.replication_wait import wait_for_members
-from steps.cluster.topology import read_topology
+from steps.cluster.topology import Topology, read_topology, server_addresses
+from steps.core.advice import check_cluster, offer
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.polling import poll
@@ -35,7 +39,9 @@ def find_primary(kube: Kube, cluster: str) -> Target:
     primary = wait_for_primary(kube, cluster, credentials)
     members = read_topology(kube, cluster, credentials=credentials).members
     others = tuple(member.address for member in members if member.address and member.address != primary)
-    return Target(primary, credentials, others=others)
+    appliers = ApplierWatch(cluster, lambda: server_addresses(kube.servers(cluster)), credentials)
+    sort_room = partial(read_sort_room, kube, cluster, credentials)
+    return Target(primary, credentials, others=others, appliers=appliers, sort_room=sort_room, cluster=cluster)
 
 
 def on_primary(
@@ -48,15 +54,17 @@ def on_primary(
         read = partial(read_topology, kube, cluster, credentials=target.credentials)
         before = before or read()
         try:
-            outputs = work(target)
-            with target.session() as connection:
+            with short_history(target):
+                outputs = work(target)
                 if foreign:
-                    log_disabled_events(connection)
-                gtids = str(query(connection, "SELECT @@global.gtid_executed")[0][0])
-            started = time.monotonic()
-            if lost := wait_for_members(read, before, target.credentials, gtids):
+                    with target.session() as connection:
+                        log_disabled_events(connection)
+                started = time.monotonic()
+                lost = wait_for_load(target, read, before)
+            if lost:
                 missing = filter(None, [outputs.missing_objects, f"member {lost} (left the group; run check-cluster)"])
                 outputs = replaced(outputs, verdict="incomplete", missing_objects=",".join(missing))
+                offer(check_cluster(cluster, "Find out how to bring the member back."))
             waited = time.monotonic() - started
             log("restore-applied", seconds=round(waited, 3))
             return replaced(outputs, seconds_applied=round(outputs.seconds + waited, 3), members_online=read().online)
@@ -65,6 +73,14 @@ def on_primary(
                 raise
             log("restore-interrupted", attempts_left=attempts_left, reason=str(error))
     raise AssertionError("unreachable: the last attempt always returns or raises")
+
+
+def wait_for_load(target: Target, read: Callable[[], Topology], before: Topology) -> str:
+    """Wait until the secondaries have applied a load. Return those that have left, with their appliers' errors."""
+    with target.session() as connection:
+        gtids = str(query(connection, "SELECT @@global.gtid_executed")[0][0])
+    failures = target.appliers.failures if target.appliers else lambda: ""
+    return wait_for_members(read, before, target.credentials, gtids, failures)
 
 
 def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds: float = PRIMARY_SECONDS) -> str:

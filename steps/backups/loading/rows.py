@@ -10,13 +10,14 @@ import re
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from steps.backups.dump_format.ddl_reader import create_table
 from steps.backups.dump_format.metadata import ChunkFile, RestorePlan, TablePlan
 from steps.backups.dump_format.source import Source
 from steps.backups.dump_format.stored_columns import UTC, zoned_columns
 from steps.backups.loading import state
+from steps.backups.loading.appliers import ApplierWatch
 from steps.backups.loading.chunk_stream import ChunkRows, DamagedChunk, RowBatches
 from steps.backups.loading.json_documents import TypedDocuments
 from steps.backups.loading.missing import MissingObjects
@@ -80,6 +81,9 @@ class Target:
         is_alone: Returns whether rows may be loaded without binary logging. That is safe only if all other members will
             be cloned from this server after the load.
         is_strict: Whether sessions use `innodb_strict_mode`, so that they create no table that a secondary rejects.
+        appliers: Stops a load if a secondary cannot apply it, or None if nothing does.
+        sort_room: Returns the bytes that each member can use for sorting indexes.
+        cluster: Name of the InnoDBCluster, for advice. It may be empty.
     """
 
     host: str
@@ -88,6 +92,14 @@ class Target:
     others: tuple[str, ...] = ()
     is_alone: IsAlone = never_alone
     is_strict: bool = False
+    appliers: ApplierWatch | None = field(default=None, compare=False)
+    sort_room: Callable[[], int] = field(default=lambda: 0, compare=False)
+    cluster: str = field(default="", compare=False)
+
+    def check_appliers(self) -> None:
+        """Raise ApplierFailed if a secondary has failed. Most calls return at once, so call this often."""
+        if self.appliers:
+            self.appliers.check_if_due()
 
     @contextmanager
     def session(self, patience: float = 900) -> Iterator[Connection]:
@@ -166,6 +178,10 @@ def load_rows(
     log("rows-load-started", chunks=len(todo), of=len(plan.chunks), connections=parallel)
     bar = _SharedProgress(plan, unfinished)
 
+    def advance(size: int) -> None:
+        bar.advance(size)
+        target.check_appliers()
+
     def work(chunks: Iterator[ChunkFile]) -> None:
         with target.session() as connection:
             zone = UTC
@@ -174,9 +190,7 @@ def load_rows(
                 if (table_zone := zones[chunk.schema, chunk.table]) != zone:
                     query(connection, "SET time_zone = %s", [zone := table_zone])
                 try:
-                    load_chunk(
-                        connection, source, restore, chunk, statement, limit, bar.advance, target.is_alone, missing
-                    )
+                    load_chunk(connection, source, restore, chunk, statement, limit, advance, target.is_alone, missing)
                 except DamagedChunk:
                     _mark_damaged(target, restore, chunk)
                     raise

@@ -244,3 +244,9 @@ def local_infile(connection: Connection, restore: Restore) -> Iterator[None]:
         if enabled_here and enabled_here[0][0]:
             query(connection, "SET GLOBAL local_infile = OFF")
             query(connection, f"UPDATE {SCHEMA}.restores SET local_infile = NULL WHERE id = %s", parameters)
+
+
+def seconds_since_start(connection: Connection, restore: Restore) -> float:
+    """Return the age of a restore, even if it has finished."""
+    age = "TIMESTAMPDIFF(MICROSECOND, started, CURRENT_TIMESTAMP(3)) / 1e6"
+    return float(query(connection, f"SELECT {age} FROM {SCHEMA}.restores WHERE id = %s", [restore.id])[0][0])

@@ -50,7 +50,7 @@ def load_tables(
         The plan without the tables that the server rejected.
     """
     tables_phase, rows_phase, indexes_phase, next_phase = phases
-    indexes = load_indexes.DeferredIndexes(plan)
+    indexes = load_indexes.DeferredIndexes(plan, sort_room=target.sort_room)
     if target.others:
         target = replace(target, is_strict=has_strict_secondary(target))
     if state.phase == tables_phase:
@@ -58,6 +58,8 @@ def load_tables(
             objects.create_tables(worker, plan, indexes, missing, invisible_key=state.invisible_key)
             objects.create_accounts(worker, plan, state.accounts or [], missing)
         restore_state.enter_phase(connection, state, rows_phase)
+    if target.appliers and state.phase != next_phase:
+        target.appliers.check()
     plan = without_missing_tables(plan, read_missing(connection, state.id))
     if state.phase == rows_phase:
         with restore_state.local_infile(connection, state), unlogged_load(connection, target.is_alone) as is_alone:

@@ -38,6 +38,10 @@ _CREATE = re.compile(r"CREATE\s+(?:DATABASE|SCHEMA)\s+(?:/\*!\d+ IF NOT EXISTS\*
 _NAME = re.compile(QUOTED_NAME)
 
 
+READ_ONLY = "read-only"
+"""The kind of `Move` for a live schema whose option READ ONLY is lifted from the swap until the end of the restore."""
+
+
 class Move(NamedTuple):
     """An existing object that a restore moves or drops, with the SQL to remove it and to recreate it.
 

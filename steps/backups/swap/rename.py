@@ -138,7 +138,8 @@ class Swap:
         if self._keep_children or self._plan.coverage != COMPLETE:
             keys = swap_children.read_child_keys(connection, existing.tables)
             moves += [key.move(connection, swap_children.KEPT) for key in keys if not self._is_temporary(key.child)]
-        recorded = displaced_tables.read_displaced(self._state, self._restore).of("check", swap_children.LOST)
+        kept_kinds = ("check", swap_children.LOST, displaced_tables.READ_ONLY)
+        recorded = displaced_tables.read_displaced(self._state, self._restore).of(*kept_kinds)
         own = [move for move in moves if not (move.kind == "trigger" and move.name.startswith(self._names.prefix))]
         displaced_tables.save_moves(self._state, self._restore, [*own, *recorded])
 

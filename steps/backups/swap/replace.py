@@ -17,6 +17,7 @@ from steps.backups.loading.grants import grant_privileges
 from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS
 from steps.backups.loading.missing import MissingObjects, read_missing, without_missing_tables
 from steps.backups.loading.objects import create_events, drop_unused_accounts
+from steps.backups.loading.read_only import set_read_only
 from steps.backups.loading.rows import Target
 from steps.backups.loading.tables import load_tables, refuse_incomplete
 from steps.backups.swap import children, displaced_tables, old_rows, programs
@@ -92,6 +93,8 @@ def replace_tables(
         if state.phase == SWAP:
             if not query(connection, "SELECT @@group_replication_single_primary_mode")[0][0]:
                 log("swap-in-multi-primary-mode", members=target.others)
+            if read_only := _read_only_schemas(connection, state):
+                with_short_locks(target, names.schemas, lambda worker: set_read_only(worker, read_only, is_on=False))
             swap = Swap(connection, state, plan, triggers, bool(hooks))
             with_short_locks(target, names.schemas, lambda worker: swap.run(worker, guard))
             restore_state.enter_phase(connection, state, SWAPPED)
@@ -110,6 +113,10 @@ def replace_tables(
         discard(connection, target, state)
         restore_state.enter_phase(connection, state, ROLLED_BACK)
         raise type(error)(f"{error} Nothing was replaced, and the loaded copies were dropped.") from error
+
+
+def _read_only_schemas(connection: Connection, state: Restore) -> list[str]:
+    return [move.schema for move in displaced_tables.read_displaced(connection, state).of(displaced_tables.READ_ONLY)]
 
 
 def _stage(
@@ -225,6 +232,7 @@ def discard(connection: Connection, target: Target, state: Restore) -> None:
 
     query(connection, f"DROP USER IF EXISTS {names.account}")
     with_short_locks(target, names.schemas, remove)
+    set_read_only(connection, _read_only_schemas(connection, state), is_on=True)
     drop_unused_accounts(connection, state.accounts or [])
     log("staged-tables-discarded", backup=state.backup, scope=str(state.scope))
 

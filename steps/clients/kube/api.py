@@ -6,6 +6,7 @@ import json
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any, Self
 from urllib.parse import urlencode
 
@@ -310,3 +311,20 @@ def open_connection() -> Connection:
             f"Cannot connect to Kubernetes: {cause}: {error}. Set KUBECONFIG to a kubeconfig file."
         ) from error
     return Connection(settings)
+
+
+def own_namespace() -> str:
+    """Return the namespace of the kubeconfig's context if KUBECONFIG is set, and otherwise that of the pod.
+
+    Raises:
+        BadParameters: Neither is available.
+    """
+    from kubernetes import config
+
+    loader: Any = config
+    try:
+        if path := os.environ.get("KUBECONFIG"):
+            return str(loader.list_kube_config_contexts(path)[1]["context"].get("namespace") or "default")
+        return Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace").read_text().strip()
+    except (config.ConfigException, OSError) as error:
+        raise BadParameters("This process runs in no pod, and KUBECONFIG names no usable file.") from error

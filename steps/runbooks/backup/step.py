@@ -24,6 +24,7 @@ from steps.backups.dumping.snapshot import LOCK_TIMEOUT_SECONDS, take_snapshot
 from steps.backups.dumping.source_member import choose_source
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.backups.encryption import Keyring
+from steps.backups.loading.missing import MOST_NAMES
 from steps.backups.loading.unfinished import refuse_unfinished_restore
 from steps.backups.physical.monitor import DdlDelayed, DonorNeeded
 from steps.backups.status.divergence import find_diverged, write_receipt
@@ -48,6 +49,7 @@ from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import poll
 from steps.core.rate_limit import RateLimiter
+from steps.core.report.text import join_names
 from steps.core.termination import fail_on_sigterm
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.backup.physical import PhysicalOptions, require_key, write_physical_backup
@@ -63,6 +65,9 @@ class BackupOutputs:
     bytes: int = parameter("Size in the bucket, in bytes.", is_global=True)
     seconds: float = parameter("Duration in seconds.", is_global=True)
     omitted: str = parameter("Broken views that were left out, separated by commas.", is_global=True)
+    inexact: str = parameter(
+        "Columns and accounts that a dump cannot hold exactly, each with the reason.", is_global=True, default=""
+    )
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -242,7 +247,8 @@ def _readable_members(
 
 
 def _outputs(manifest: Manifest, seconds: float) -> BackupOutputs:
-    return BackupOutputs(manifest.name, manifest.rows, manifest.size, round(seconds, 3), ",".join(manifest.omitted))
+    omitted, inexact = ",".join(manifest.omitted), join_names(manifest.inexact, MOST_NAMES)
+    return BackupOutputs(manifest.name, manifest.rows, manifest.size, round(seconds, 3), omitted, inexact)
 
 
 @dataclass(frozen=True)

@@ -12,6 +12,7 @@ import click
 from steps.backups.binlogs.replay.channel import executed
 from steps.backups.comparison.inventory import Inventory, read_inventory
 from steps.backups.loading.primary import find_primary
+from steps.backups.loading.read_only import writable
 from steps.backups.loading.rows import Target
 from steps.backups.migration.accounts import Accounts, choose_accounts, copy_accounts, with_lock
 from steps.backups.migration.channel import Channel, open_channel
@@ -266,7 +267,8 @@ def _raise_counters(target: Connection, source: Inventory, copy: Inventory) -> N
     for name in source.tables:
         theirs, ours = (COUNTER.search(side.definitions[name][0].sql) for side in (source, copy))
         if theirs and int(theirs[2]) > (int(ours[2]) if ours else 1):
-            query(target, f"ALTER TABLE {name} AUTO_INCREMENT = {theirs[2]}, ALGORITHM = INPLACE")
+            with writable(target, name.schema):
+                query(target, f"ALTER TABLE {name} AUTO_INCREMENT = {theirs[2]}, ALGORITHM = INPLACE")
 
 
 def _settled(options: CutOverOptions) -> CutOver:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -38,7 +38,7 @@ from steps.runbooks.import_sql.reading.survey import survey
 from steps.runbooks.import_sql.script.adapt import adaptation_error
 from steps.runbooks.import_sql.script.needs import Needs, scan
 from steps.runbooks.import_sql.script.objects import list_objects
-from steps.runbooks.import_sql.script.server import Scratch
+from steps.runbooks.import_sql.script.server import Scratch, scratch_beside
 from steps.runbooks.import_sql.script.transfer import Transfer
 from steps.runbooks.import_sql.staged_objects import delete_definitions, plan_of, read_plan
 from steps.runbooks.import_sql.staging import stage
@@ -88,7 +88,10 @@ class Result:
 
 
 def import_file(file: StoredFile, target: Target, request: Request, scratch: Scratch | None = None) -> Result:
-    """Import a file into the group whose primary is `target`. Only a plain dump can do without `scratch`.
+    """Import a file into the group whose primary is `target`.
+
+    Args:
+        scratch: The server for a file that is not a plain dump. By default, one is started beside the target's cluster.
 
     Raises:
         Refused: The file cannot be imported, or its objects exist. Nothing was changed.
@@ -96,7 +99,9 @@ def import_file(file: StoredFile, target: Target, request: Request, scratch: Scr
         Temporary: S3 or the server is unavailable. Call this again.
     """
     result = _check_file(file, target, request)
-    with target.session() as connection:
+    with target.session() as connection, ExitStack() as stack:
+        if result.needs and not scratch and not request.dry_run:
+            scratch = stack.enter_context(scratch_beside(target, file.bucket, request.workflow, result.found.script))
         # This session is idle during the load, and must keep the lock.
         query(connection, "SET wait_timeout = 604800")
         if not request.dry_run and not query(connection, "SELECT GET_LOCK(%s, %s)", [LOCK, LOCK_SECONDS])[0][0]:
@@ -122,8 +127,7 @@ def _load(
     found, transfer = result.found, None
     statements = _statements(file, "load", found.options.sql_mode)
     if result.needs:
-        if not scratch:
-            raise Refused.because([f"{found.script}, so the file needs a scratch server. Run import-sql"])
+        assert scratch is not None
         transfer = Transfer(target, scratch, found, result.needs, request.replace)
         result.notes += transfer.run_script(statements)
         _check_schema(connection, found)

@@ -41,6 +41,7 @@ def stage(target: Target, state: Restore, found: Survey, todo: Iterable[Action],
         indexes = RemovedIndexes(alters, names.schemas, found.row_bytes)
         loader = stack.enter_context(closing(RowLoader(others)))
         for action in todo:
+            target.check_appliers()
             if isinstance(action, Rows):
                 indexes.remove(action.name)
                 loader.add(action)

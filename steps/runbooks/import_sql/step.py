@@ -6,23 +6,23 @@ import os
 import time
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 
 import click
 
 from steps.backups.encryption import Keyring
-from steps.backups.loading.primary import find_primary
+from steps.backups.loading.primary import find_primary, wait_for_load
 from steps.backups.loading.state import is_swapped
-from steps.clients.mysql.connection import Connection, query
+from steps.backups.loading.write_set_history import short_history
+from steps.clients.mysql.connection import Connection
 from steps.clients.mysql.name_pattern import NameList
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import options as shared
 from steps.cluster.options import resubmit
 from steps.cluster.policy import approved_plan
 from steps.cluster.policy.declared import read_declarations
-from steps.cluster.replication_wait import wait_for_members
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import ENDED_PHASES, read_restores
 from steps.cluster.topology import read_topology
@@ -112,12 +112,16 @@ class SqlImport(Change[ImportOptions, ImportOutputs]):
         may_grow = "the number of rows in the replaced tables" if existing else ""
         return Plan(text="\n  ".join(lines), scope=scope, may_grow=may_grow)
 
-    def observe(self) -> AbstractContextManager[object]:
-        return fail_on_sigterm()
+    @contextmanager
+    def observe(self) -> Iterator[None]:
+        with fail_on_sigterm():
+            with self._deleting_rejected_upload():
+                self.target = find_primary(self.kube, self.cluster)
+            with short_history(self.target):
+                yield
 
     def apply(self) -> None:
         with self._deleting_rejected_upload():
-            self.target = find_primary(self.kube, self.cluster)
             self.read_topology = partial(read_topology, self.kube, self.cluster, credentials=self.target.credentials)
             self.before = self.read_topology()
             with scratch_on_demand(self.kube, self.bucket, self.cluster, self.workflow) as scratch:
@@ -126,9 +130,7 @@ class SqlImport(Change[ImportOptions, ImportOutputs]):
         self.aside = ",".join(self.result.aside)
 
     def verify(self) -> None:
-        with self.target.session() as connection:
-            gtids = str(query(connection, "SELECT @@global.gtid_executed")[0][0])
-        self.lost = wait_for_members(self.read_topology, self.before, self.target.credentials, gtids)
+        self.lost = wait_for_load(self.target, self.read_topology, self.before)
 
     def after_failure(self, failure: str) -> str:
         return failure  # `apply` has already removed the scratch server and the staged tables.

@@ -58,7 +58,7 @@ class StoredFile:
     """
 
     def __init__(self, bucket: Bucket, key: str, keyring: Keyring | None) -> None:
-        self._bucket, self.key = bucket, key
+        self.bucket, self.key = bucket, key
         self.sha256 = ""
         try:
             with closing(ObjectStream(bucket, key)) as stored:
@@ -80,7 +80,7 @@ class StoredFile:
         """Yield the decrypted content, and log the progress under the name `activity`."""
         bar = Progress(activity, self._size, "bytes")
         digest = hashlib.sha256()
-        with closing(ObjectStream(self._bucket, self.key)) as stored:
+        with closing(ObjectStream(self.bucket, self.key)) as stored:
             if self._header:
                 _read_exactly(stored, HEADER_BYTES)
             stream: Stream = self._cipher.open(self._header["name"], stored) if self._cipher else stored

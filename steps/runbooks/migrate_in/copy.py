@@ -3,30 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager
 from functools import partial
 
 from steps.backups.binlogs.replay.channel import executed
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.primary import find_primary, on_primary
+from steps.backups.loading.read_only import set_read_only
 from steps.backups.loading.rows import Target
 from steps.backups.loading.state import enter_phase, local_infile
-from steps.backups.loading.temporary_settings import on_members
 from steps.backups.loading.unlogged import never_alone
+from steps.backups.loading.write_set_history import reset_history
 from steps.backups.migration.source import Schemas, SourceServer, repeat_after_ddl
 from steps.backups.scratch.dump import RunDump
-from steps.clients.mysql.connection import Connection, query, quoted
+from steps.clients.mysql.connection import query, quoted
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
 from steps.cluster.migration.record import Move, update
 from steps.cluster.migration.status import CHANNEL
 from steps.cluster.restores.recovery import remove_channel
 from steps.cluster.restores.state import ENDED_PHASES, ROLLED_BACK, read_restores
-from steps.core.errors import StepError, Temporary
-
-HISTORY = "binlog_transaction_dependency_history_size"
-DEFAULT_HISTORY, LOAD_HISTORY = 10_000_000, 25_001
-"""The default of MySQL 9.7, and about that of 8.4. The odd value lets a later step recognize and revert the change."""
+from steps.core.errors import StepError
 
 
 class MoveDump(RunDump):
@@ -53,9 +50,7 @@ def copy_schemas(kube: Kube, move: Move, source: SourceServer, parallel: int) ->
                 raise StepError("The dump of the interrupted copy was deleted.", None, [move.start_over()])
             load = partial(restore_from, dump.source, name=str(source), only=[], keep_events_disabled=True)
             load = partial(load, parallel=parallel, workflow=move.id)
-            with _short_history(find_primary(kube, move.cluster)):
-                missing = on_primary(kube, move.cluster, load, never_alone).missing_objects
-            if missing:
+            if missing := on_primary(kube, move.cluster, load, never_alone).missing_objects:
                 advice = [move.advice("If only a member is missing, continue the move."), move.start_over()]
                 raise StepError(f"The copy lacks {missing}. The log has the reasons.", None, advice)
             with find_primary(kube, move.cluster).session() as connection:
@@ -64,31 +59,12 @@ def copy_schemas(kube: Kube, move: Move, source: SourceServer, parallel: int) ->
     return move
 
 
-@contextmanager
-def _short_history(group: Target) -> Iterator[None]:
-    """Keep a load from enlarging the members' hash tables of write sets, which shrink only at a restart.
-
-    Each commit that changes the parent of a foreign key clears the whole table. If it is large, the channel becomes
-    too slow to catch up.
-    """
-    try:
-        on_members(group, partial(_replace_history, DEFAULT_HISTORY, LOAD_HISTORY))
-        yield
-    finally:
-        with suppress(Temporary):  # The former primary may be down, and then it has lost the setting.
-            on_members(group, partial(_replace_history, LOAD_HISTORY, DEFAULT_HISTORY))
-
-
-def _replace_history(old: int, new: int, member: Connection) -> None:
-    if query(member, f"SELECT @@{HISTORY}")[0][0] == old:
-        query(member, f"SET GLOBAL {HISTORY} = {new}")
-
-
 def end_attempt(primary: Target, move: Move, drop: Sequence[str] = ()) -> None:
     """Remove the channel of an earlier attempt, end its load, and drop schemas."""
-    on_members(primary, partial(_replace_history, LOAD_HISTORY, DEFAULT_HISTORY))
+    reset_history(primary)
     with primary.session() as connection:
         remove_channel(connection, CHANNEL)
+        set_read_only(connection, drop, is_on=False)
         for name in drop:
             query(connection, f"DROP SCHEMA {quoted(name)}")
         for restore in read_restores(connection):

@@ -122,6 +122,13 @@ class Preflight:
         if views and "SELECT" in self.privileges:
             yield f"these views are invalid: {join_names(views, 100)}; correct or drop them on the source"
 
+    def definitions(self) -> Iterator[tuple[str, str]]:
+        """Yield the name and the CREATE TABLE statement of each table that the account can read."""
+        for schema in read_schemas(self.source, self.schemas) if "SELECT" in self.privileges else ():
+            for table in schema.tables:
+                shown = query(self.source, f"SHOW CREATE TABLE {quoted(schema.name)}.{quoted(table.name)}")
+                yield f"{schema.name}.{table.name}", shown[0][1]
+
     def space(self, cluster: str, volumes: Sequence[Volume]) -> list[tuple[str, Advice]]:
         """Return the obstacle if a member lacks room for the tables and the binlogs of their load."""
         needed = 2 * self.size - self.replaced

@@ -13,6 +13,7 @@ from steps.backups.binlogs.replay.channel import executed
 from steps.backups.loading.disabled_events import read_events
 from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
+from steps.backups.loading.strict_mode import strict_mode_advice, strict_mode_obstacle
 from steps.backups.migration.accounts import choose_accounts, copy_accounts
 from steps.backups.migration.channel import exclusive, open_channel
 from steps.backups.migration.ending import clear_members, open_cluster
@@ -194,7 +195,11 @@ class Follow(MoveChange):
         names = join_names(check.schemas.on(check.source))
         actions = [f"drop the cluster's copy of {name}" for name in dropped]
         actions += [f"copy {names} from MySQL {check.version} at {self.source} (about {format_bytes(check.size)})"]
-        return Plan(actions=actions, refusals=refusals + [why for why, _ in space], advice=[way for _, way in space])
+        refusals, advice = refusals + [why for why, _ in space], [way for _, way in space]
+        group = replace(self.primary, others=tuple(member.address for member in self.snapshot.topology.secondaries))
+        if obstacle := strict_mode_obstacle(group, check.definitions()):
+            refusals, advice = [*refusals, obstacle], [*advice, *strict_mode_advice(self.cluster)]
+        return Plan(actions=actions, refusals=refusals, advice=advice)
 
     def _plan_rest(self, check: Preflight, move: Move) -> Plan:
         self.move = move = replace(move, secret=self.source.secret, login=check.login)

@@ -28,6 +28,7 @@ from steps.backups.loading.load import RestoreOutputs
 from steps.backups.loading.primary import find_primary, on_primary
 from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target
+from steps.backups.loading.strict_mode import require_strict_tables
 from steps.backups.loading.unlogged import never_alone
 from steps.backups.physical.seeding.baseline import continuing, read_baseline
 from steps.backups.recovery.target import RecoveryOptions, find_plan, parse_target
@@ -189,6 +190,7 @@ def _plan_request(
     warnings += lost_statements(recovery, script, existing, folds_case(dump))
     if columns := columns_with_label(script, request.tables, r"\?"):
         warnings.append(f"check the values of {columns}: a backup stores an emoji in an ENUM or SET as ?")
+    require_strict_tables(live, narrowed(dump, request.tables))
     load = narrowed(dump, request.applied_to(recovery).only)
     return request, report.describe_plan(request, load, len(recovery.gtids), tables, replace, warnings)
 

@@ -20,6 +20,7 @@ from steps.backups.catalog.foreign_dumps import BACKUP
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.manifest import NotADump
 from steps.backups.like import planned_servers
+from steps.backups.loading.appliers import ApplierFailed
 from steps.backups.loading.cloning import LoneServer, grow
 from steps.backups.loading.grants import share_partial_revokes
 from steps.backups.loading.load import RestoreOutputs, restore_from
@@ -157,7 +158,11 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         else:
             outputs = self._load(is_alone)
         if self.create:
-            outputs = self._complete_cluster(outputs, servers)
+            try:
+                outputs = self._complete_cluster(outputs, servers)
+            except ApplierFailed as error:
+                error.outputs = replace(outputs, verdict="incomplete")
+                raise
         if self.cloned:
             self.kube.annotate(CLUSTERS, self.cluster, {FINISHED_ANNOTATION: self.workflow or "manual"})
         if self.resource and self.resource.annotations.get(ANNOTATION):

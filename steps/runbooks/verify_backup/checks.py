@@ -18,6 +18,7 @@ from steps.backups.dump_format.stored_columns import zoned_columns
 from steps.backups.loading.load import release_of
 from steps.backups.loading.primary import wait_for_primary
 from steps.backups.loading.rows import Target
+from steps.backups.loading.strict_mode import definitions_of, lenient_tables
 from steps.backups.scratch.records import CHECKS, DataResult, VerificationRequest, load_record, now
 from steps.clients.mysql.connection import query
 from steps.clients.s3.bucket import Bucket
@@ -25,6 +26,7 @@ from steps.cluster import client
 from steps.cluster.credentials import root_credentials
 from steps.core.declare import artifact, step
 from steps.core.log import log
+from steps.core.report.text import join_names
 from steps.runbooks.verify_backup.content import compare_names, compare_tables
 from steps.runbooks.verify_backup.handover import namespace_option, request_file, save_record
 from steps.runbooks.verify_backup.physical import check_clone
@@ -79,6 +81,13 @@ def check_data(request: VerificationRequest, source: Source, target: Target) -> 
         if not (table.meta.time_zone or table.meta.mixed_columns)
         for column in zoned_columns(create_table(table.ddl) or "")
     ]
+    if lenient := list(lenient_tables(target, definitions_of(plan))):
+        warning = (
+            f"Warning: {join_names(lenient)} can be created only with innodb_strict_mode=OFF. An existing cluster of "
+            "several servers needs that setting before a restore. A restore with create=true needs nothing."
+        )
+        log("warning-given", message=warning)
+        notes.append(warning)
     tables = compare_tables(target, plan, manifest, request.parallel)
     bad = [table.name for table in tables if table.bad]
     log("tables-compared", tables=len(tables), chunks=sum(table.same for table in tables), bad=bad)

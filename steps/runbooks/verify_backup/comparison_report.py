@@ -15,9 +15,8 @@ Status = Literal["equal", "different", "partial", "not-run", "not-requested"]
 NOT_COMPARED = (
     "The comparison with the source leaves out root, the accounts of the server, the operator and the Routers, and "
     "the system schemas, including the operator's metadata and the schema tiphys. It does not compare AUTO_INCREMENT "
-    "counters, histograms, or whether events are enabled. JSON values are compared as text, because a dump cannot "
-    "hold dates, binary values or DECIMAL as JSON types. Characters beyond U+FFFF in comments and in ENUM or SET "
-    "labels, and parentheses in views, are not compared."
+    "counters, histograms, or whether events are enabled. The types of JSON values are compared only if the backup "
+    "has kept them. Characters beyond U+FFFF in ENUM or SET labels, and parentheses in views, are not compared."
 )
 
 

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from steps.clients.mysql.connection import Credentials, close, connect, query
+from steps.clients.mysql.connection import Credentials, close, connect, query, quoted
 from tests.help.local.platform import free_ports, own_subnet
 from tiphys.local.innodbcluster.metadata import SCHEMA, schema_statements
 from tiphys.local.mysql import packages as mysql_packages
@@ -236,6 +236,10 @@ def as_new(server: Server) -> None:
     query(connection, "SET GLOBAL read_only = OFF")  # This also turns off super_read_only, but not the reverse.
     query(connection, "SET GLOBAL local_infile = ON")
     query(connection, "SET foreign_key_checks = 0")
+    for (schema,) in query(
+        connection, "SELECT schema_name FROM information_schema.schemata_extensions WHERE options > ''"
+    ):
+        query(connection, f"ALTER SCHEMA {quoted(schema)} READ ONLY = 0")
     for (schema,) in query(connection, "SHOW DATABASES"):
         if schema == SCHEMA and query(connection, METADATA_LAYOUT) == server.metadata_layout:
             # Deleting the rows is much cheaper than creating the tables and views again.

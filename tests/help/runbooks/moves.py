@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 import pytest
 
+from steps.backups.loading.write_set_history import HISTORY
 from steps.clients.mysql.connection import session
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
@@ -20,7 +21,6 @@ from steps.core import advice
 from steps.core.errors import StepError
 from steps.core.registry import steps_of
 from steps.runbooks.cut_over.step import cut_over, cut_over_preflight
-from steps.runbooks.migrate_in.copy import HISTORY
 from steps.runbooks.migrate_in.step import migrate_in
 from tests.help import PROJECT
 from tests.help.backups.physical import s3_environment

@@ -16,6 +16,7 @@ from steps.backups.catalog.listing import OPERATOR_REQUESTS
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.catalog.origin import origin_fields
 from steps.backups.dump_format.layout import InvalidDump, backup_prefix, dumps
+from steps.backups.dump_format.limits import with_second_password
 from steps.backups.dump_format.source_settings import SourceSettings, read_settings
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.kube.api import Object
@@ -49,6 +50,7 @@ class OperatorBackupRequest:
         workflow: Name of the requesting workflow, or empty.
         source: The primary's settings.
         cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
+        second_passwords: The application's accounts that have a secondary password.
     """
 
     name: str
@@ -60,6 +62,7 @@ class OperatorBackupRequest:
     exclude: tuple[str, ...] = ()
     source: SourceSettings = field(default_factory=SourceSettings)
     cluster_spec: dict[str, Any] | None = None
+    second_passwords: frozenset[tuple[str, str]] = frozenset()
 
 
 def back_up_by_operator(
@@ -97,6 +100,8 @@ def back_up_by_operator(
         # MySQL Shell excludes accounts only by exact name. Quotes keep it from parsing the hyphen in a name.
         internal = internal_names(connection, source.operator_accounts)
         options["excludeUsers"] = [f"'{user}'" for user in internal if user not in FIXED_NAMES]
+        left_out = {*internal, credentials.user}
+        second_passwords = frozenset(each for each in with_second_password(connection) if each[0] not in left_out)
     events = read_group_events(topology, credentials).intended
 
     def uuid_of(pod: str) -> str:
@@ -115,6 +120,7 @@ def back_up_by_operator(
         tuple(exclude),
         source,
         cluster_spec,
+        second_passwords,
     )
     manifest, seconds = back_up(
         kube,
@@ -184,6 +190,7 @@ def back_up(
             wanted.exclude,
             wanted.source,
             wanted.cluster_spec,
+            wanted.second_passwords,
         )
         manifest = _read_manifest(bucket, name) or _write_manifest(bucket, name, origin, parallel)
     except SnapshotLost:

@@ -16,6 +16,7 @@ import zstandard
 from steps.backups.catalog.manifest import MANIFEST, File, Manifest
 from steps.backups.dump_format import layout
 from steps.backups.dump_format.layout import ENTRY, SUFFIX, InvalidDump, chunk_length
+from steps.backups.dump_format.limits import inexact_accounts, inexact_columns
 from steps.backups.dump_format.metadata import RestorePlan, read_plan
 from steps.backups.dump_format.source import S3Source, Source, Stream, read_all
 from steps.backups.dump_format.source_settings import SourceSettings
@@ -42,6 +43,7 @@ class Origin:
         exclude: Schemas and tables that were excluded.
         settings: The primary's settings.
         cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
+        second_passwords: The application's accounts that have a secondary password.
     """
 
     cluster: str
@@ -53,6 +55,7 @@ class Origin:
     exclude: tuple[str, ...] = ()
     settings: SourceSettings = field(default_factory=SourceSettings)
     cluster_spec: dict[str, Any] | None = None
+    second_passwords: frozenset[tuple[str, str]] = frozenset()
 
 
 def write_manifest(bucket: Bucket, name: str, origin: Origin, *, parallel: int = 4) -> Manifest:
@@ -84,6 +87,7 @@ def write_manifest(bucket: Bucket, name: str, origin: Origin, *, parallel: int =
                 lengths[file.removesuffix(SUFFIX)] = chunk_length(file, tail)
             bar.advance(entry.size)
     tables = check_dump(source, plan, done, files, lengths)
+    columns = (each for table in plan.tables for each in inexact_columns(table.name, table.ddl, json_types=False))
     manifest = Manifest(
         name=name,
         cluster=origin.cluster,
@@ -104,6 +108,7 @@ def write_manifest(bucket: Bucket, name: str, origin: Origin, *, parallel: int =
         settings=origin.settings,
         cluster_spec=origin.cluster_spec,
         owner=installation_id(),
+        inexact=(*inexact_accounts(origin.second_passwords), *columns),
     )
     bucket.put(layout.backup_prefix(name) + MANIFEST, manifest.dump())
     log("dump-verified", backup=name, files=len(files), bytes=manifest.size, rows=manifest.rows)

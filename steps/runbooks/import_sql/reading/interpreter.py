@@ -186,6 +186,8 @@ class Interpreter:
         name = _name(text.cursor, kind)
         if is_system(name):
             return self._skip("system schemas")
+        if kind == "view" and text.session.schema not in ("", name.schema):
+            raise NotPlain(f"the view {name} may use tables of the current schema, {text.session.schema}")
         if new_definer:
             self.survey.adapt(new_definer)
         dropped = []

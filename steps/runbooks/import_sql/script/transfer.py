@@ -95,7 +95,8 @@ class Transfer:
         )
         self._dump(self._live)
         if self._stored:
-            restore_from(self._scratch.dump.source, server, name="existing objects", only=[], plan=self.plan)
+            source = self._scratch.dump.source
+            restore_from(source, server, name="existing objects", only=[], plan=self.plan, keep_read_only=False)
         for schema in needs.assumed:
             query(admin, f"CREATE DATABASE IF NOT EXISTS {quoted(schema)}")
         self._before = {key: item.read(admin) for key, item in list_objects(admin).items()}

@@ -187,6 +187,11 @@ def test_first_statement_outside_the_allow_list_selects_the_scratch_server():
     assert (result.script, result.refusals) == ("line 6: a dump has no such ALTER TABLE statement", [])
 
 
+def test_view_in_another_schema_than_the_current_one_selects_the_scratch_server():
+    text = b"CREATE DATABASE a; CREATE DATABASE b; USE a; CREATE TABLE t (id INT KEY); CREATE VIEW b.v AS TABLE t;"
+    assert "the view b.v may use tables of the current schema, a" in survey(split([text]), "").script
+
+
 def test_table_without_a_key_needs_an_invisible_key():
     data = b"CREATE TABLE t (a int);"
     with pytest.raises(Refused, match="line 1: app.t has no primary key.*--invisible-key"):

@@ -399,3 +399,31 @@ def test_source_without_tls_is_copied_and_followed(sides, request):
     assert "offers no TLS" in migrate(dry_run=True).summary and migrate().verdict == "following"
     sql(sides.source, "INSERT INTO shop.fixed VALUES (3, 3)")
     eventually(lambda: sql(sides.target, "SELECT value FROM shop.fixed WHERE id = 3") == [(3,)], "the row to arrive")
+
+
+@pytest.mark.variation
+def test_typed_json_and_a_read_only_schema_survive_start_over_and_cut_over(sides):
+    document = "JSON_OBJECT('price', 19.90, 'at', TIMESTAMP'2026-01-02 03:04:05', 'x', 405.40353712197725e0)"
+    sql(
+        sides.source,
+        "CREATE SCHEMA trail",
+        "CREATE TABLE trail.log (id INT PRIMARY KEY, doc JSON)",
+        f"INSERT INTO trail.log VALUES (1, {document}), (2, JSON_ARRAY(CAST(123456.78 AS DECIMAL(8,2))))",
+        "CREATE EVENT trail.e ON SCHEDULE EVERY 1 YEAR STARTS '2037-01-01' DO DO 0",
+        "ALTER SCHEMA trail READ ONLY = 1",
+    )
+    try:
+        migrate()
+        sql(sides.target, "ALTER SCHEMA trail READ ONLY = 0", "REPLACE INTO trail.log VALUES (2, '[123456.78]')")
+        sql(sides.target, "ALTER SCHEMA trail READ ONLY = 1")
+        with pytest.raises(Refused, match="table .*log"):
+            compare(dry_run=True)
+        migrate(start_over=True, workflow="again")
+        switch()
+        state = "SELECT options, status FROM information_schema.schemata_extensions, information_schema.events"
+        chosen = "WHERE schema_name = 'trail' AND event_schema = 'trail'"
+        assert sql(sides.target, f"{state} {chosen}") == [("READ ONLY=1", "ENABLED")]
+        rows = "SELECT doc, JSON_TYPE(doc->'$.at') FROM trail.log"
+        assert sql(sides.target, rows) == sql(sides.source, rows)
+    finally:
+        sql(sides.source, "SET GLOBAL read_only = OFF", "ALTER SCHEMA trail READ ONLY = 0", "DROP SCHEMA trail")

@@ -132,3 +132,11 @@ def test_indexes_of_a_very_large_table_are_not_sorted_afterwards(connection, dum
     restore(dump)
     (added,) = (line for line in "".join(capsys.readouterr()).splitlines() if "indexes-added" in line)
     assert '"indexes": 0' in added and indexes(connection) >= DEFERRED
+
+
+@pytest.mark.variation
+def test_indexes_of_a_very_large_table_are_deferred_if_the_members_have_room(connection, dump, monkeypatch, capsys):
+    monkeypatch.setattr(load_indexes, "MAX_BYTES", 0)
+    restore_from(FolderSource(dump), Target(MEMBER, ROOT, sort_room=lambda: 10**9), name="b", only=[])
+    (added,) = (line for line in "".join(capsys.readouterr()).splitlines() if "indexes-added" in line)
+    assert f'"indexes": {len(DEFERRED)}' in added and indexes(connection) >= DEFERRED

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
@@ -35,6 +35,7 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
         "query": [("",)],
         "wait_for_members": "",
         "log_disabled_events": None,
+        "short_history": nullcontext(),
         "wait_for_primary": "127.0.0.1",
         "read_topology": SimpleNamespace(members=(), online=1),
     }.items():
