@@ -6,8 +6,7 @@ import base64
 import functools
 import json
 import re
-from collections.abc import Iterator
-from dataclasses import dataclass
+from itertools import zip_longest
 from typing import Any, NamedTuple
 
 from steps.backups.dump_format import json_types as types
@@ -19,6 +18,8 @@ _TEMPORAL = re.compile(r"[-\d :.]+")
 _OPAQUE = re.compile(r"base64:type(\d+):([A-Za-z0-9+/=\n]*)")
 _CASTS = {types.DATE: "DATE", types.TIME: "TIME(6)", types.DATETIME: "DATETIME(6)"}
 _VARBINARY, _BIT, _BINARY = 15, 16, 254
+_CONTAINERS = (dict, list)
+_Path = tuple[str | int, ...]
 
 
 class _Number(str):
@@ -70,8 +71,7 @@ _BLOBS = {
 }
 
 
-@dataclass(frozen=True, slots=True)
-class TypedValue:
+class TypedValue(NamedTuple):
     """The SQL for a path in a document, and for its value."""
 
     path: str
@@ -81,24 +81,29 @@ class TypedValue:
 
 def typed_values(text: bytes, codes: str, faults: ServerFaults) -> list[TypedValue]:
     """Return the values that must be replaced after `text` is parsed. Raise ValueError if one cannot be rebuilt."""
-    values, remaining = [], iter(codes)
-    for path, scalar in _scalars(_DECODER.decode(text.decode()), ()):
-        code = next(remaining, types.ORDINARY)
+    scalars: list[tuple[_Path, Any]] = []
+    _collect_scalars(_DECODER.decode(text.decode()), (), scalars)
+    if len(codes) > len(scalars):
+        raise ValueError("the document has fewer values than types")
+    values = []
+    for (path, scalar), code in zip_longest(scalars, codes, fillvalue=types.ORDINARY):
         if code != types.ORDINARY:
             values.append(TypedValue(_path_sql(path), *_typed_sql(code, scalar, faults)))
         elif faults.rounds_doubles and isinstance(scalar, _Number) and _is_long_double(scalar):
             values.append(TypedValue(_path_sql(path), scalar if "e" in scalar else f"{scalar}e0"))
-    if next(remaining, None):
-        raise ValueError("the document has fewer values than types")
     return values
 
 
-def _scalars(value: Any, path: tuple[str | int, ...]) -> Iterator[tuple[tuple[str | int, ...], Any]]:
-    if isinstance(value, dict | list):
-        for step, child in value.items() if isinstance(value, dict) else enumerate(value):
-            yield from _scalars(child, (*path, step))
-    elif value is not None:
-        yield path, value
+def _collect_scalars(value: Any, path: _Path, scalars: list[tuple[_Path, Any]]) -> None:
+    """Append the scalars other than null. This runs for each row, so it makes no call for a scalar in a container."""
+    if not isinstance(value, _CONTAINERS):
+        scalars += [] if value is None else [(path, value)]
+        return
+    for step, child in value.items() if isinstance(value, dict) else enumerate(value):
+        if isinstance(child, _CONTAINERS):
+            _collect_scalars(child, (*path, step), scalars)
+        elif child is not None:
+            scalars.append(((*path, step), child))
 
 
 def _is_long_double(number: str) -> bool:
@@ -106,7 +111,7 @@ def _is_long_double(number: str) -> bool:
 
 
 @functools.lru_cache(maxsize=4096)
-def _path_sql(path: tuple[str | int, ...]) -> str:
+def _path_sql(path: _Path) -> str:
     legs = (f"[{step}]" if isinstance(step, int) else f".{json.dumps(step, ensure_ascii=False)}" for step in path)
     return "'$" + "".join(legs).replace("\\", "\\\\").replace("'", "\\'") + "'"
 

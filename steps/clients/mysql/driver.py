@@ -162,6 +162,9 @@ class Connection(MySQLConnection):
 
         The driver itself would fall back to plain text.
         """
+        assert self._socket is not None and self._socket.sock is not None
+        # Without this, the end of a statement that spans several TLS records waits 40 ms for an acknowledgement.
+        self._socket.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         super()._do_handshake()
         if isinstance(self._socket, _VerifyingSocket) and (
             self._ssl_disabled or not self._client_flags & ClientFlag.SSL
