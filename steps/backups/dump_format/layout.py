@@ -283,7 +283,6 @@ class Table:
         time_zone: Time zone in which the stored generated columns were computed. It is empty if no value depends on the
             time zone, or if this was not checked.
         mixed_columns: Stored generated columns that were computed in more than one time zone.
-        json_columns: The JSON columns among `columns`. Dumps of other tools and of Tiphys 0.4.0 do not list them.
     """
 
     schema: str
@@ -299,7 +298,6 @@ class Table:
     histograms: list[Histogram] = field(default_factory=list)
     time_zone: str = ""
     mixed_columns: list[str] = field(default_factory=list)
-    json_columns: list[str] = field(default_factory=list)
 
     @classmethod
     def parse(cls, file: str, content: bytes) -> Table:
@@ -329,7 +327,6 @@ class Table:
             ],
             time_zone=str(document.get("timeZone") or ""),
             mixed_columns=[str(name) for name in document.get("mixedTimeZones") or []],
-            json_columns=[str(name) for name in document.get("jsonColumns") or []],
         )
 
     def dump(self) -> bytes:
@@ -347,7 +344,6 @@ class Table:
                 **({"histograms": histograms} if histograms else {}),
                 **({"timeZone": self.time_zone} if self.time_zone else {}),
                 **({"mixedTimeZones": self.mixed_columns} if self.mixed_columns else {}),
-                **({"jsonColumns": self.json_columns} if self.json_columns else {}),
                 "includesData": True,
                 "includesDdl": True,
                 "extension": EXTENSION,

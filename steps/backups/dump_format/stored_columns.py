@@ -78,7 +78,12 @@ class ZonedColumn:
 
 def timestamp_columns(sql: str) -> list[str]:
     """Return the names of all TIMESTAMP columns, including generated ones, in ``SHOW CREATE TABLE`` output."""
-    return [unquoted(match.group(1)) for match, _ in _columns(sql) if match.group(2) == "timestamp"]
+    return columns_of_type(sql, "timestamp")
+
+
+def columns_of_type(sql: str, data_type: str) -> list[str]:
+    """Return the names of the columns of a type, such as ``json``, in ``SHOW CREATE TABLE`` output."""
+    return [unquoted(match.group(1)) for match, _ in _columns(sql) if match.group(2) == data_type]
 
 
 def zoned_columns(sql: str) -> list[ZonedColumn]:

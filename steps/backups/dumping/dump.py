@@ -310,7 +310,6 @@ def _write_table(
         histograms=histograms.get((schema, name), []),
         time_zone=time_zone,
         mixed_columns=mixed,
-        json_columns=[column.name for column in table.stored_columns if column.type.lower() == "json"],
     )
     files.put(f"{base}.json", metadata.dump())
     files.put(f"{base}.sql", definition.encode())

@@ -169,7 +169,8 @@ def load_rows(
     # Index the tables by their names in the backup, because the chunks do not use the staging names.
     filled = {(t.chunks[0].schema, t.chunks[0].table): t for t in plan.tables if t.chunks}
     statements = {name: load_statements_for(table) for name, table in filled.items()}
-    typed = {name: load_statements_for(table, typed=True) for name, table in filled.items() if table.meta.json_columns}
+    with_types = {(chunk.schema, chunk.table) for chunk in plan.chunks if chunk.types}
+    typed = {name: load_statements_for(filled[name], typed=True) for name in with_types}
     zones = {name: table.meta.time_zone or UTC for name, table in filled.items()}
     limit = min(TRANSACTION_BYTES, group_limit // 8)
     todo = [chunk for chunk in plan.chunks if chunk.file in unfinished]

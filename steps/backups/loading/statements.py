@@ -9,7 +9,7 @@ from steps.backups.dump_format import layout
 from steps.backups.dump_format.ddl_reader import computed_parts, create_table, enums_without_empty
 from steps.backups.dump_format.layout import InvalidDump
 from steps.backups.dump_format.metadata import TablePlan
-from steps.backups.dump_format.stored_columns import UTC, timestamp_columns
+from steps.backups.dump_format.stored_columns import UTC, columns_of_type, timestamp_columns
 from steps.backups.loading.json_documents import document_sql
 from steps.clients.mysql.connection import quoted
 
@@ -43,7 +43,8 @@ def load_statements_for(table: TablePlan, *, typed: bool = False) -> LoadStateme
     enums = [name for name in enums_without_empty(definition) if name in table.meta.columns]
     times = [name for name in timestamp_columns(definition) if name in table.meta.columns]
     times = times if table.meta.time_zone not in ("", UTC) else []
-    documents = {at: name for at, name in enumerate(table.meta.columns) if typed and name in table.meta.json_columns}
+    rebuilt = columns_of_type(definition, "json") if typed else []
+    documents = {at: name for at, name in enumerate(table.meta.columns) if name in rebuilt}
     strict = load_statement(table.meta, (), times, documents.values())
     counting = load_statement(table.meta, enums, times, documents.values()) if enums else ""
     return LoadStatements(strict, counting, computed_parts(definition), documents)
