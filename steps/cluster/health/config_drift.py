@@ -23,8 +23,11 @@ _PER_MEMBER = re.compile(
 )
 """Variables that may differ between members: identity, paths and current state. Versions are checked separately."""
 
-_AUTOSIZED = frozenset({"back_log", "host_cache_size", "thread_cache_size"})
-"""Variables that a server derives from `max_connections` at startup.
+_AUTOSIZED = re.compile(
+    r"back_log|host_cache_size|thread_cache_size"
+    r"|performance_schema_(events_\w+_history(_long)?|digests|session_connect_attrs)_size"
+)
+"""Variables that a server derives from `max_connections` at startup (see also ``pfs_autosize.cc``).
 
 They are not compared between members, because a member that started before `max_connections` was changed has different
 values. If one of these variables is set explicitly in the configuration, each member's value is still compared with the
@@ -34,7 +37,7 @@ configured value.
 
 def may_differ(variable: str) -> bool:
     """Return whether it is normal for the members to have different values of a variable."""
-    return variable in _AUTOSIZED or bool(_PER_MEMBER.fullmatch(variable))
+    return bool(_AUTOSIZED.fullmatch(variable) or _PER_MEMBER.fullmatch(variable))
 
 
 def judge_members_settings(servers: Sequence[Server]) -> list[Finding]:
