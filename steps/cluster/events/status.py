@@ -10,7 +10,15 @@ import hashlib
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, quoted, session
+from steps.clients.mysql.connection import (
+    NO_CLIENT_LIMITS,
+    SERVER_PORT,
+    Connection,
+    Credentials,
+    query,
+    quoted,
+    session,
+)
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import Temporary
 
@@ -135,6 +143,7 @@ def set_status(connection: Connection, event: Event, clause: str) -> None:
 
 
 def _read_events(connection: Connection) -> list[Event]:
+    query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
     return [Event(*row) for row in query(connection, _EVENTS)]
 
 

@@ -94,9 +94,11 @@ def roll_back_entry(kube: Kube, entry: Entry) -> None:
 def _revert_changes(kube: Kube, name: str, lock: ClusterLock) -> None:
     """Roll back a run's changes to Kubernetes resources. The InnoDBCluster may already have been deleted."""
     runbook = lock_owner(lock.operation)
+    # A corrupt journal entry has no cluster name.
+    moves_primary = bool(name) and (runbook is None or runbook.moves_primary)
     with (
         guarding_joins(kube, name) if runbook is None or runbook.joins_members else nullcontext(),
-        keeping_events(kube, name) if runbook is None or runbook.moves_primary else nullcontext(),
+        keeping_events(kube, name) if moves_primary else nullcontext(),
     ):
         if custom.MARK in lock.previous_state:
             custom.roll_back(kube, name, lock)

@@ -36,9 +36,10 @@ from steps.runbooks.import_sql.reading.model import RawStatement, Survey, key_of
 from steps.runbooks.import_sql.reading.splitting import split
 from steps.runbooks.import_sql.reading.survey import survey
 from steps.runbooks.import_sql.script.adapt import adaptation_error
+from steps.runbooks.import_sql.script.beside import scratch_beside
 from steps.runbooks.import_sql.script.needs import Needs, scan
 from steps.runbooks.import_sql.script.objects import list_objects
-from steps.runbooks.import_sql.script.server import Scratch, scratch_beside
+from steps.runbooks.import_sql.script.server import Scratch
 from steps.runbooks.import_sql.script.transfer import Transfer
 from steps.runbooks.import_sql.staged_objects import delete_definitions, plan_of, read_plan
 from steps.runbooks.import_sql.staging import stage

@@ -49,6 +49,12 @@ ACCOUNTS_BY_MODULE = {
     "cluster/restarts/revisions.py": [SET_RESOURCES, REAP],
     "runbooks/set_resources/rollback.py": [SET_RESOURCES, REAP],
     "backups/loading/primary.py": [RUNBOOKS, VERIFICATIONS, REAP],
+    # With other accounts, a load does not defer the indexes of large tables.
+    "backups/loading/sort_space.py": [RUNBOOKS],
+    "runbooks/import_sql/script/beside.py": [RUNBOOKS],
+    "cluster/application_login.py": [RUNBOOKS],
+    "runbooks/restore/next_steps.py": [RUNBOOKS],
+    "cluster/events/handover.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, SET_RESOURCES, DRAINS, "tiphys-repairs"],
     "orchestration/schedules/start.py": [SCHEDULES],
     "cluster/policy/protection.py": [RUNBOOKS, REBUILDS, UPGRADES, VERIFICATIONS, "tiphys-config", "tiphys-game-days"],
     "runbooks/rebuild_member/volume.py": [REBUILDS, REAP],

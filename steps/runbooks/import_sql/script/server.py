@@ -1,9 +1,8 @@
 """Provides an isolated scratch server for a script, and removes it."""
 
-import os
 import secrets
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, closing, contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -16,17 +15,14 @@ from steps.backups.loading.temporary_settings import typed
 from steps.backups.scratch import cluster as scratch_cluster
 from steps.backups.scratch.dump import RunDump
 from steps.backups.scratch.records import VerificationRequest, now
-from steps.clients.kube.api import own_namespace
-from steps.clients.kube.errors import Forbidden
 from steps.clients.mysql.connection import Connection, query, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.locks import journal
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.options import RunOptions
-from steps.cluster.topology import server_addresses
 from steps.core.declare import step
-from steps.core.errors import BadParameters, Refused, StepError
+from steps.core.errors import StepError
 from steps.core.log import log
 
 ACCOUNT = "tiphys_script"
@@ -109,29 +105,6 @@ def scratch_on_demand(kube: client.Kube, bucket: Bucket, cluster: str, workflow:
             _remove_recorded(kube, workflow)
         except StepError as error:
             log("warning-given", message=f"The CronWorkflow reap will remove the scratch cluster {name}. {error}")
-
-
-def scratch_beside(target: Target, bucket: Bucket, workflow: str, why: str) -> AbstractContextManager[Scratch]:
-    """Return `scratch_on_demand` for the cluster that has the target's address, in the namespace of this process.
-
-    Raises:
-        Refused: There is no such cluster. `why` is the reason that the file needs a scratch server.
-    """
-    try:
-        kube = client.connect(own_namespace())
-        cluster = next((each.name for each in kube.clusters() if target.host in _addresses(kube, each.name)), "")
-        problem = f"no cluster in namespace {kube.namespace} has the address {target.host}"
-    except (BadParameters, Forbidden) as error:
-        cluster, problem = "", f"its cluster cannot be found ({str(error).rstrip('.')})"
-    if not cluster:
-        raise Refused.because([f"{why}, so the file needs a scratch server, but {problem}. Run import-sql"])
-    workflow = workflow or os.environ.get("TIPHYS_WORKFLOW") or f"import-{secrets.token_hex(4)}"
-    return scratch_on_demand(kube, bucket, cluster, workflow)
-
-
-def _addresses(kube: client.Kube, cluster: str) -> set[str]:
-    service = (kube.find("services", cluster) or {}).get("spec") or {}
-    return {*server_addresses([*kube.servers(cluster), *kube.routers(cluster)]).values(), service.get("clusterIP", "")}
 
 
 @step("import-remove")

@@ -53,7 +53,7 @@ class FakeKube:
         self.objects: dict[tuple[str, str], Object] = {
             ("configmaps", SETTINGS): {"data": {"drills": "on"}},
             ("configmaps", JOURNAL_CONFIGMAP): {},
-            ("innodbclusters", "demo"): {"spec": {"instances": 3}},
+            ("innodbclusters", "demo"): {"spec": {"instances": 3, "secretName": "root"}},
         }
         for pod, address in self.addresses.items():
             ready = [{"type": "Ready", "status": "True"}]
@@ -73,6 +73,9 @@ class FakeKube:
         return Cluster(self.get("innodbclusters", name))
 
     find_cluster = cluster
+
+    def secret(self, name: str) -> dict[str, str]:
+        return {"rootUser": ROOT.user, "rootPassword": ROOT.password}
 
     def patch_cluster(self, name: str, change: Object, resource_version: str = "") -> None:
         self.patch("innodbclusters", name, change, resource_version)

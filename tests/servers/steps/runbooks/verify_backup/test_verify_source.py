@@ -172,8 +172,9 @@ def test_copy_equals_secondary_under_write_load_and_limits_are_listed(shop, monk
     rates, amounts = zip(*charged, strict=True)
     assert set(rates) == {10_000} and sum(amounts) == result.bytes > 15_000 and max(amounts) < 10_000
     stated = " ".join(result.expected)
-    for name in ("shop.logs", "`keyless`", "`keyless_counted`", "`broken`", "`later`", "`archive`", "'app'@'%'"):
+    for name in ("shop.logs", "`keyless`", "`keyless_counted`", "`broken`", "`later`", "'app'@'%'"):
         assert name in stated
+    assert "`archive`" not in stated, "the copy of a READ ONLY schema is READ ONLY"
     assert "`gone`" not in stated, "a recovery restores the grant on a dropped table"
 
 
