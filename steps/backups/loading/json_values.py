@@ -6,7 +6,6 @@ import base64
 import functools
 import json
 import re
-from itertools import zip_longest
 from typing import Any, NamedTuple
 
 from steps.backups.dump_format import json_types as types
@@ -86,7 +85,7 @@ def typed_values(text: bytes, codes: str, faults: ServerFaults) -> list[TypedVal
     if len(codes) > len(scalars):
         raise ValueError("the document has fewer values than types")
     values = []
-    for (path, scalar), code in zip_longest(scalars, codes, fillvalue=types.ORDINARY):
+    for (path, scalar), code in zip(scalars, codes.ljust(len(scalars), types.ORDINARY), strict=True):
         if code != types.ORDINARY:
             values.append(TypedValue(_path_sql(path), *_typed_sql(code, scalar, faults)))
         elif faults.rounds_doubles and isinstance(scalar, _Number) and _is_long_double(scalar):
