@@ -28,17 +28,19 @@ from tests.help.mysql.group import MEMBER, ROOT, mysql_group
 PROGRAM = """
 import json, re, sys, time
 from pathlib import Path
-from steps.backups.dump_format.layout import backup_prefix
-from steps.backups.dump_format.server_schema import Selection
-from steps.backups.dump_format.source import S3Source
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import S3Source
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.s3.bucket import Bucket
+from steps.clients.mysql.connection import Credentials
 from steps.runbooks.backup.step import back_up
-from tests.help.backups.server import alone
-from tests.help.mysql.group import ROOT
 
-action, address, name, room = sys.argv[1:]
+action, address, name, room, *login = sys.argv[1:]
+ROOT = Credentials(*login)
+if action == "dump":
+    from tests.help.backups.server import alone
 bucket, started = Bucket.from_environment(connections=20), time.monotonic()
 if action == "dump":
     name = back_up(alone(address, f"b{time.time_ns()}"), ROOT, bucket, "tiphys", Selection(("b",)), parallel=4)[0].name
@@ -48,7 +50,7 @@ else:
 seconds, peak = time.monotonic() - started, re.search("VmHWM:(.*)kB", Path("/proc/self/status").read_text())[1]
 print(json.dumps({"name": name, "seconds": round(seconds, 2), "peak_mib": int(peak) // 1024}))
 """
-"""One dump or load. It uses only calls that earlier releases have too."""
+"""One dump or load. A load uses only the names of 078135d, which later releases still accept."""
 
 _OBJECT = "'id', i, 'name', LEFT(SHA2(i, 256), 32), 'tags', JSON_ARRAY('a', 'bb'), 'active', TRUE, 'city', 'Lisbon'"
 COLUMNS = {
@@ -80,7 +82,7 @@ class Sides:
     def run(self, side: str, action: str, name: str = "", room: str = "") -> dict:
         if action == "load":
             execute("DROP SCHEMA IF EXISTS b", "FLUSH BINARY LOGS", "DO SLEEP(1)", "PURGE BINARY LOGS BEFORE NOW()")
-        command = [sys.executable, "-c", PROGRAM, action, MEMBER, name, room]
+        command = [sys.executable, "-c", PROGRAM, action, MEMBER, name, room, ROOT.user, ROOT.password]
         done = subprocess.run(command, cwd=self._folders[side], env=self._environment, capture_output=True, text=True)
         if done.returncode:
             raise click.ClickException(done.stderr[-2000:])
