@@ -53,6 +53,7 @@ class BackupSchedule:
         expression = DESCRIPTORS.get(expression.lower(), expression)
         if len(expression.split()) != 5:
             raise ValueError(_EXAMPLE)
+        expression = _as_in_kubernetes(expression)
         try:
             times = CronSim(expression, datetime.now(zone))
             next(times)
@@ -75,6 +76,17 @@ class BackupSchedule:
         times = [*reversed(earlier), *islice(self.times(earlier[0]), 2 * MOST_PER_HOUR)]
         longest = max(second - first for first, second in pairwise(times))
         return longest + min(max(longest / 4, timedelta(minutes=30)), timedelta(hours=6))
+
+
+def _as_in_kubernetes(expression: str) -> str:
+    """Spell out ``*/N`` if both day fields are restricted, so that a day needs to match only one of them.
+
+    Debian's cron and CronSim require both to match if a field starts with an asterisk. Kubernetes and Argo do not.
+    """
+    minute, hour, day, month, weekday = expression.split()
+    if {day, weekday} & {"*", "*/1"}:
+        return expression
+    return " ".join([minute, hour, day.replace("*", "1-31"), month, weekday.replace("*", "0-6")])
 
 
 def schedule_of(cluster: Cluster) -> BackupSchedule | None:

@@ -48,3 +48,11 @@ def test_change_of_the_clocks_neither_skips_nor_repeats_a_backup(start):
     times = list(islice(schedule.times(start), 3))
     assert [each.day - start.day for each in times] == [0, 1, 2]
     assert sorted({schedule.latest(times[0] + timedelta(minutes=5 * n)) for n in range(12 * 60)}) == times
+
+
+@pytest.mark.parametrize(
+    ("text", "days"), [("0 3 */2 * 1", [1, 3, 4, 5]), ("0 3 */2 * *", [1, 3, 5, 7]), ("0 3 4 * */5", [1, 3, 4, 8])]
+)
+def test_day_matches_either_restricted_field_as_in_kubernetes(text, days):
+    times = BackupSchedule.parse(text).times(datetime(2027, 1, 1, tzinfo=UTC))
+    assert [next(times).day for _ in days] == days
