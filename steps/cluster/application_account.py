@@ -52,7 +52,12 @@ def default_user(database: str, access: str) -> str:
 def default_secret(cluster: str, user: str) -> str:
     """Return a valid name whose suffix keeps it apart from the operator's Secrets, such as CLUSTER-backup."""
     name = f"{cluster}-{user.lower().replace('_', '-')}-db"
-    return name if re.fullmatch("[a-z0-9-]{1,63}", name) else f"{cluster}-{digest(user)}-db"
+    return name if re.fullmatch("[a-z0-9-]{1,63}", name) else digest_secret(cluster, user)
+
+
+def digest_secret(cluster: str, user: str) -> str:
+    """Return the name of the Secret of a user whose default name is invalid or taken."""
+    return f"{cluster}-{digest(user)}-db"
 
 
 def digest(text: str) -> str:

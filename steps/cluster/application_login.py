@@ -13,6 +13,7 @@ from steps.cluster.application_account import (
     default_secret,
     default_user,
     digest,
+    digest_secret,
     is_secret_of,
     read_accounts,
 )
@@ -65,7 +66,8 @@ def read_logins(kube: Kube, cluster: str, connection: Connection) -> list[Applic
     for user in sorted(marked | guessed):
         account = next((each for each in read_accounts(connection, user) if each.host == "%"), Account())
         # In a restored copy, the account names the Secret of the source cluster.
-        names = dict.fromkeys([account.secret, default_secret(cluster, user)])
+        unique = digest_secret(cluster, user) if user in marked else ""
+        names = dict.fromkeys([account.secret, default_secret(cluster, user), unique])
         candidates = (kube.find("secrets", name) for name in names if name and not OBJECT_NAME.problem(name))
         secret = next((each for each in candidates if each and is_secret_of(each, cluster, user)), None)
         if secret and UNFINISHED not in secret["metadata"]["annotations"]:

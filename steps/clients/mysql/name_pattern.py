@@ -21,6 +21,8 @@ _NEVER_ALLOWED = re.compile(r"[\x00-\x1f\ud800-\udfff\U00010000-\U0010ffff]|\{\{
 class NameList(Text):
     """A list of MySQL names. It extends `alphabet` by spaces, non-ASCII letters, and any text in backticks."""
 
+    punctuation_hint = "Separate names with commas, as in a,`b#1`"
+
     @property
     def for_webhooks(self) -> Text:
         """The same type, limited to `alphabet`."""
@@ -36,7 +38,7 @@ class NameList(Text):
         if text.count("`") % 2:
             return "a backtick is not closed. Inside backticks, write a backtick twice"
         if found := re.search(f"[^ {_NON_ASCII}{self.alphabet}]", re.sub(r"`[^`]*`", "", text)):
-            return f"it cannot contain {found[0]!r} outside backticks. Separate names with commas, as in a,`b#1`"
+            return f"it cannot contain {found[0]!r} outside backticks. {self.punctuation_hint}"
         return super().problem("x" * len(text))
 
 

@@ -4,9 +4,16 @@ import re
 
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.connection import QUOTED_NAME, unquoted
+from steps.clients.mysql.name_pattern import NameList
 from steps.cluster.application_account import default_user
 from steps.cluster.operator.accounts import is_internal
 from steps.core.errors import BadParameters
+
+
+class OneName(NameList):
+    """One MySQL name, with the alphabet and the quoting of a list."""
+
+    punctuation_hint = "Give one name. If it contains punctuation, quote it for MySQL and the shell, as in '`a.b`'"
 
 
 def database_name(text: str) -> str:

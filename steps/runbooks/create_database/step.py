@@ -8,7 +8,6 @@ from urllib.parse import quote
 import click
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Connection, query, quoted, session
-from steps.clients.mysql.name_pattern import NameList
 from steps.clients.mysql.password_hash import hash_like, matches
 from steps.cluster import options as shared
 from steps.cluster.application_account import (
@@ -18,6 +17,7 @@ from steps.cluster.application_account import (
     Account,
     default_secret,
     digest,
+    digest_secret,
     is_secret_of,
     read_accounts,
 )
@@ -40,7 +40,7 @@ from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.create_database import names
 from steps.runbooks.create_database.runbook import RUNBOOK
 
-NAME = NameList("a MySQL name", "A-Za-z0-9_$-", 130, form="names")
+NAME = names.OneName("a MySQL name", "A-Za-z0-9_$-", 130, form="names")
 _HASH_FORMAT = "$A$005$" + "x" * 63
 _GRANTS = "SELECT grantee, table_schema, privilege_type FROM information_schema.schema_privileges"
 
@@ -95,7 +95,10 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs]):
             if self.dry_run and not self.lock_refusals():  # The default advice would warn of a loss of data.
                 offer(shared.resubmit(RUNBOOK.name, self.options, "The dry run found no obstacle."))
             others = [] if self.has_schema else self.similar
-            return Plan(actions=actions, warnings=[f"The database {each} differs only in case." for each in others])
+            warnings = [f"The database {each} differs only in case." for each in others]
+            if not self.has_schema and self.options.access != "owner":
+                warnings.append(f"The database {self.database} does not exist, so it is created empty. Check its name.")
+            return Plan(actions=actions, warnings=warnings)
         self.verify()
         return Plan(nothing_to_do=f"Nothing was changed.\n{self.result}")
 
@@ -104,7 +107,7 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs]):
         self.database = self.database.lower() if folds_case else self.database
         self.pattern = self.database if is_literal else re.sub(r"([_%\\])", r"\\\1", self.database)
         self.user = names.user_name(self.options.user, self.database, self.options.access)
-        self.secret = self.options.secret or default_secret(self.cluster, self.user)
+        self.secret = self.options.secret or self._default_secret()
         self.similar = [db for (db,) in query(connection, "SHOW DATABASES") if db.lower() == self.database.lower()]
         self.has_schema = self.database in self.similar
         self.accounts = read_accounts(connection, self.user)
@@ -112,6 +115,14 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs]):
         self.wanted = PRIVILEGES[self.options.access]
         self.granted = {row[2] for row in query(connection, _GRANTS) if row[:2] == (f"'{self.user}'@'%'", self.pattern)}
         self.stored = self.kube.find("secrets", self.secret)
+
+    def _default_secret(self) -> str:
+        """Return the default name, or one with a digest if another account, such as my-app for my_app, has taken it."""
+        usual, unique = default_secret(self.cluster, self.user), digest_secret(self.cluster, self.user)
+        annotations = ((self.kube.find("secrets", usual) or {}).get("metadata") or {}).get("annotations") or {}
+        owner_cluster, _, owner = annotations.get(ACCOUNT, "").partition("/")
+        is_taken = owner_cluster == self.cluster and owner != self.user
+        return unique if is_taken or self.kube.find("secrets", unique) else usual
 
     def _check_ownership(self) -> Plan | None:
         user, first = self.user, self.account.secret
@@ -195,7 +206,8 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs]):
         except StepError as error:
             raise StepError(f"{self.user} cannot log in: {error.__cause__}. Check it with SHOW CREATE USER.") from error
         text = f"{self.user}@% has {self.options.access} access to {self.database}, and logged in through the Router."
-        self.result = "\n".join([*wrapped(text), f"The connection details are in Secret {self.secret}."])
+        created = "" if self.has_schema else f"The database {self.database} was created. "
+        self.result = "\n".join([*wrapped(created + text), f"The connection details are in Secret {self.secret}."])
         if self.account.has_old or (self.account.host and not self.in_sync):
             why = f"The previous password of {self.user} still works. Discard it after all clients have the new one."
             discard = rotation_advice(self.resource, APPLICATION + self.secret, why, discard_old=True)

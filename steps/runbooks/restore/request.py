@@ -10,7 +10,7 @@ import click
 
 from steps.backups.catalog.foreign_dumps import BACKUP, find_foreign, is_foreign
 from steps.backups.catalog.leases import FOLDER, read_lease
-from steps.backups.catalog.listing import find_backup, parse_backup, read_catalog, read_head
+from steps.backups.catalog.listing import BACKUP_NAME, find_backup, parse_backup, read_catalog, read_head
 from steps.backups.dump_format.layout import InvalidDump, backup_prefix
 from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.rows import Target
@@ -108,9 +108,13 @@ class RestoreRequest:
 
 
 def check_options(backup: str, from_cluster: str | None) -> None:
-    """Raise BadParameters if from-cluster is combined with a backup other than ``latest``."""
-    if from_cluster and backup != "latest":
-        raise BadParameters(f"from-cluster={from_cluster} can only be used with backup=latest, but backup is {backup}")
+    """Raise BadParameters if from-cluster is combined with a named backup of another cluster."""
+    named = BACKUP_NAME.fullmatch(backup)
+    if from_cluster and backup != "latest" and not (named and named["cluster"] == from_cluster):
+        raise BadParameters(
+            f"from-cluster={from_cluster} can only be used with backup=latest or a backup of that cluster, but backup "
+            f"is {backup}"
+        )
 
 
 def check_abandon(abandon: bool, create: bool) -> None:

@@ -279,3 +279,12 @@ def test_interrupted_rotation_resumes(kube, monkeypatch, point):
     assert works(login(kube))
     rotate(workflow="killed")
     assert login(kube) != old and works(old) and works(login(kube))
+
+
+@pytest.mark.variation
+def test_similar_names_get_their_own_secrets_and_a_new_database_is_named(kube):
+    assert "does not exist, so it is created empty" in " ".join(create(access="read", dry_run=True).summary.split())
+    first, second = create(database="my-app"), create()
+    assert first.secret == SECRET != second.secret and "my_app was created" in second.summary
+    assert works(login(kube)) and works(login(kube, second.secret))
+    assert create().secret == second.secret and "was created" not in create(access="read").summary
