@@ -21,8 +21,9 @@ BACKUPS = "tiphys.commands.backups"
 
 GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     "Run runbooks": {
-        "templates": (LISTS, "List all templates, or show the parameters of one."),
-        "submit": (RUNS, "Start a run of a template."),
+        "runbooks": (LISTS, "List all runbooks, or show the parameters of one."),
+        "templates": (LISTS, "The same as runbooks."),
+        "submit": (RUNS, "Start a run of a runbook."),
         "trigger": (RUNS, "Start a run through its webhook."),
         "import": ("tiphys.commands.import_sql", "Upload a SQL file and load it into a cluster."),
         "runs": (LISTS, "List the newest runs."),
@@ -109,7 +110,7 @@ class LazyGroup(click.Group):
             runbooks = [module.name.replace("_", "-") for module in pkgutil.iter_modules([str(folder)])]
             if args[0] in runbooks:
                 raise click.UsageError(
-                    f"{args[0]} is a template, not a command. Run it with `tiphys submit {args[0]} -p ...`", ctx
+                    f"{args[0]} is a runbook, not a command. Run it with `tiphys submit {args[0]} -p ...`", ctx
                 )
             similar = nearest(args[0], COMMANDS)
             hint = f"; did you mean {similar}?" if similar else ". `tiphys --help` lists the commands"

@@ -8,6 +8,13 @@
   text: |
     Set these labels on the InnoDBCluster, or [declare them](fleet.md#declared-clusters) in the ConfigMap
     `tiphys-clusters`. Schedules change only clusters that have opted in.
+
+    `true` and `yes` mean `on`, and `false` and `no` mean `off`, in any letter case. On the InnoDBCluster itself, pruning,
+    game days and drills need the exact value that this table shows.
+
+    `check-cluster` reports a key that is unknown, misspelled or in the wrong place, or that has an invalid value, with
+    the command that corrects it. Such a key has no effect, unless it appears to ask for protection or production, or to
+    forbid drills. That also applies to a near misspelling of `tiphys.dev`.
   column: label
   keys:
     tiphys.dev/backups: "`on` enables scheduled [backups](backups.md), verification and pruning."
@@ -236,6 +243,8 @@
     tiphys.dev/topology: An annotation that records multi-primary mode, which can outlast its run.
     tiphys.dev/move: An annotation with the state of a [move from a running server](migrate-in.md).
     tiphys.dev/seen-primary: An annotation with the primary that the last hourly check found.
+    tiphys.dev/enabled-events: An annotation with digests of the scheduled events that a run must enable on a new primary.
+    tiphys.dev/restored-passwords: An annotation with digests of the password hashes that a restore brought back.
     tiphys.dev/account: An annotation on a Secret of `create-database`, with its cluster and user.
     tiphys.dev/unfinished: An annotation on a Secret of `create-database` until MySQL has its password.
     tiphys.dev/rotated-by: An annotation on a Secret with the run of `rotate-credentials` that last changed its password.
@@ -267,8 +276,6 @@
     tiphys.dev/comparison-progress: An annotation with the progress of `compare-members`, from which a retry continues.
     tiphys.dev/different-rows: An annotation with the servers in which `compare-members` found different rows.
     tiphys.dev/diverged-backup: An annotation of an empty Secret that records the last backup of a diverged member.
-    tiphys.dev/enabled-events: An annotation with digests of the scheduled events that a run must enable on a new primary.
-    tiphys.dev/restored-passwords: An annotation with digests of the password hashes that a restore brought back.
     tiphys.dev/game-day-uid: An annotation with the UID of the game day that started a drill.
     tiphys.dev/binlog-backup: A label that all attempts at the same base backup of a binlog archive share.
 

@@ -37,5 +37,5 @@ def build() -> CronWorkflow:
         successful_jobs_history_limit=1,
         failed_jobs_history_limit=1,
         ttl_strategy=TTLStrategy(seconds_after_completion=86400),
-        annotations={"tiphys.dev/cluster-selector": f"{BINLOGS_LABEL}=on|{JOIN_GUARD}=on"},
+        annotations={"tiphys.dev/cluster-selector": f"{BINLOGS_LABEL} in (on,true,yes)|{JOIN_GUARD} in (on,true,yes)"},
     )

@@ -85,6 +85,14 @@ rules:
   - apiGroups: ["argoproj.io"]
     resources: ["workflows"]
     verbs: ["list"]
+  # check-cluster reports stopped schedules, and checks the parameters in a cluster's annotations.
+  - apiGroups: ["argoproj.io"]
+    resources: ["cronworkflows"]
+    verbs: ["list"]
+  - apiGroups: ["argoproj.io"]
+    resources: ["workflowtemplates"]
+    resourceNames: ["backup", "verify-backup", "game-day", "archive-binlogs", "compare-members"]
+    verbs: ["get"]
   # check-cluster takes the age limit of backups from their schedule.
   - apiGroups: ["argoproj.io"]
     resources: ["cronworkflows"]

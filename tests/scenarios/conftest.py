@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from tests.help.scenarios.join_guards import guarding_all_clusters
 from tests.help.scenarios.operator_changes import Changes, recorded
 from tests.help.scenarios.platform_run import UNSYNCED, Platform, older_version, start, stop
+from tests.help.scenarios.schedules import postponed
 
 HERE = Path(__file__).parent
 ITEM_SECONDS = 900
@@ -51,14 +53,12 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def platform(request: pytest.FixtureRequest) -> Iterator[Platform]:
     """Start a platform in a temporary directory, and fail the session if it leaves a process behind.
 
-    To save CPU, the CronWorkflows are suspended unless soak tests are selected. Use `run_schedule` to run one.
+    To save CPU, the CronWorkflows are postponed unless soak tests are selected. Use `run_schedule` to run one.
     """
     running = start()
     try:
-        if not any(item.get_closest_marker("soak") for item in request.session.items):
-            for schedule in running.kube.all("cronworkflows"):
-                running.kube.patch("cronworkflows", schedule["metadata"]["name"], {"spec": {"suspend": True}})
-        with guarding_all_clusters(running.kube):
+        has_soak_tests = any(item.get_closest_marker("soak") for item in request.session.items)
+        with nullcontext() if has_soak_tests else postponed(running.kube), guarding_all_clusters(running.kube):
             yield running
     finally:
         left = stop(running)
@@ -81,3 +81,10 @@ def demo(platform: Platform, changes: Changes) -> str:
     """
     platform.succeeds("deploy-cluster", cluster="demo", version=older_version(), mycnf=UNSYNCED)
     return "demo"
+
+
+@pytest.fixture
+def without_reap(platform: Platform) -> Iterator[None]:
+    """Keep `reap` from cleaning up during a test."""
+    with postponed(platform.kube, "reap"):
+        yield

@@ -13,6 +13,7 @@ import click
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
+from steps.cluster.policy.own_keys import effective_labels
 from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from tiphys.binlogs.cascades import CascadeWarnings
@@ -66,7 +67,7 @@ class Sources:
             archive.fallback = self._live_layout
         self._is_behind = True
         if archive and datetime.now(UTC) - archive.end <= MAX_LAG:
-            self._is_behind = bool(self._resource and self._resource.labels.get(BINLOGS_LABEL) != "on")
+            self._is_behind = bool(self._resource and effective_labels(self._resource).get(BINLOGS_LABEL) != "on")
         if self._is_behind and self._members:
             self.end = max(member.now for member in self._members)
         elif archive:

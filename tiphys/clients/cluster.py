@@ -147,9 +147,14 @@ class Cluster:
         except NotFound as error:
             templates = [template for template in self.list("workflowtemplates") if not is_internal(template)]
             names = sorted(template["metadata"]["name"] for template in templates)
+            if not names:
+                raise NotFound(
+                    f"Tiphys is not installed in namespace {self.namespace}; select its namespace with -n, or run "
+                    "`tiphys install`"
+                ) from error
             suggestion = nearest(name, names)
-            hint = f"did you mean {suggestion}?" if suggestion else f"it has: {', '.join(names) or 'none'}"
-            raise NotFound(f"namespace {self.namespace} has no template {name}; {hint}") from error
+            hint = f"did you mean {suggestion}?" if suggestion else f"it has: {', '.join(names)}"
+            raise NotFound(f"namespace {self.namespace} has no runbook {name}; {hint}") from error
 
     def schedule(self, name: str) -> Object:
         return self.get("cronworkflows", safe(name, "schedule"))

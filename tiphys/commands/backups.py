@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -15,8 +16,8 @@ from tiphys.runs.printed import submit_command
 if TYPE_CHECKING:
     from steps.backups.binlogs.archive.spans import Span
     from steps.backups.catalog.listing import Backup, Catalog
+    from steps.backups.catalog.retention import Decision
     from steps.clients.s3.bucket import Bucket
-    from steps.runbooks.prune_backups.retention import Decision
 
 _output = click.option(
     "-o",
@@ -85,9 +86,7 @@ def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str 
     if finished:
         click.echo("\n".join(table(backup_rows(catalog, finished, decisions), COLUMNS)))
     else:
-        command = submit_command("backup", cluster.namespace, cluster=only or "...")
-        of_cluster = f" of {only}" if only else ""
-        click.echo(f"There is no finished backup{of_cluster}. Create one: {command}")
+        click.echo(_without_backups(cluster, only, {backup.cluster for backup in catalog.backups}))
     if spans:
         rows = [
             {"name": backup.name, "recoverable with binlogs": span_text(spans[backup.name])}
@@ -204,3 +203,14 @@ def _print(document: Any, output: str) -> None:
         import yaml
 
         click.echo(yaml.safe_dump(document, sort_keys=False, allow_unicode=True), nl=False)
+
+
+def _without_backups(cluster: Cluster, only: str | None, backed_up: set[str]) -> str:
+    """Return the hint for an empty list. It advises a backup only of a cluster that may exist."""
+    known: set[str] = set()
+    with suppress(ToolError):
+        known = backed_up | {each["metadata"]["name"] for each in cluster.list("innodbclusters")}
+    if only and known and only not in known:
+        return f"There is no cluster {only}, and no backup of it. These are known: {', '.join(sorted(known))}."
+    command = submit_command("backup", cluster.namespace, cluster=only or "...")
+    return f"There is no finished backup{f' of {only}' if only else ''}. Create one: {command}"

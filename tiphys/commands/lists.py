@@ -1,23 +1,25 @@
-"""``tiphys templates`` and ``tiphys runs``: list the workflow templates and runs in a cluster."""
+"""``tiphys runbooks`` and ``tiphys runs``: list the workflow templates and runs in a cluster."""
 
 from __future__ import annotations
 
+import copy
 import json
 
 import click
 
 from tiphys.clients.cluster import Cluster
+from tiphys.commands import completion
 from tiphys.commands.runs import cluster_options
 
 _json = click.option("-o", "output", type=click.Choice(["json"]), help="Print JSON.")
 
 
 @click.command()
-@click.argument("name", required=False)
+@click.argument("name", required=False, shell_complete=completion.runbooks)
 @_json
 @cluster_options
 def templates(cluster: Cluster, name: str | None, output: str | None) -> None:
-    """List all templates, or show the parameters of template NAME."""
+    """List all runbooks, or show the parameters of runbook NAME."""
     from tiphys.runs.listing import parameter_rows, template_list, template_page, template_rows
 
     if name is not None:
@@ -32,12 +34,15 @@ def templates(cluster: Cluster, name: str | None, output: str | None) -> None:
         click.echo(json.dumps(rows, indent=2))
     elif not rows:
         click.echo(
-            f"Namespace {cluster.namespace} has no templates. Run `tiphys install`, or select another namespace "
-            "with -n."
+            f"Namespace {cluster.namespace} has no runbooks. Run `tiphys install`, or select another namespace with -n."
         )
     else:
         click.echo("\n".join(template_list(rows)))
-        click.echo("\n`tiphys templates NAME` shows a template's parameters.", err=True)
+        click.echo("\n`tiphys runbooks NAME` shows a runbook's parameters.", err=True)
+
+
+runbooks = copy.copy(templates)
+runbooks.name = "runbooks"
 
 
 @click.command()
@@ -54,6 +59,6 @@ def runs(cluster: Cluster, limit: int, output: str | None) -> None:
     elif output == "name":
         click.echo("".join(f"{row['name']}\n" for row in rows), nl=False)
     elif not rows:
-        click.echo(f"Namespace {cluster.namespace} has no runs; `tiphys templates` lists what can be run.")
+        click.echo(f"Namespace {cluster.namespace} has no runs; `tiphys runbooks` lists what can be run.")
     else:
         click.echo("\n".join(table(rows, ("name", "template", "phase", "age", "took", "verdict", ""))))

@@ -17,6 +17,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import instance_labels
 from steps.core.polling import poll
 from tiphys.clients.cluster import Cluster, address, is_internal
+from tiphys.commands import completion
 from tiphys.errors import Forbidden, NotFound, ToolError
 from tiphys.runs.arguments import declared, errors_by_rules, scheduled, workflow
 from tiphys.runs.nodes import phase_of
@@ -47,25 +48,43 @@ def cluster_options(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 _parameters = click.option(
-    "-p", "--parameter", "pairs", multiple=True, metavar="NAME=VALUE", help="Set a parameter. Repeatable."
+    "-p",
+    "--parameter",
+    "pairs",
+    multiple=True,
+    metavar="NAME=VALUE",
+    help="Set a parameter. Repeatable.",
+    shell_complete=completion.parameters,
 )
+_runbook = click.argument("template", required=False, metavar="[RUNBOOK]", shell_complete=completion.runbooks)
+_mysql_cluster = click.option(
+    "-c",
+    "--cluster",
+    "mysql_cluster",
+    metavar="NAME",
+    shell_complete=completion.clusters,
+    help="Short for -p cluster=NAME.",
+)
+_verbose = click.option("--verbose", is_flag=True, help="Show all nodes of the run, and all outputs unformatted.")
 _timeout = click.option(
     "--timeout", type=click.FloatRange(min=0), help="Maximum time to wait, in seconds. [default: no limit]"
 )
 _wait = click.option("--wait", "then_wait", is_flag=True, help="Wait for the run to end, and exit with 1 if it fails.")
 
 
-@click.command(epilog="\b\nExample:\n  tiphys submit deploy-cluster -p cluster=demo --wait")
-@click.argument("template", required=False)
+@click.command(epilog="\b\nExample:\n  tiphys submit deploy-cluster -c demo --wait")
+@_runbook
+@_mysql_cluster
 @_parameters
 @click.option("--name", help="Name of the run. [default: generated]")
 @_wait
 @_timeout
+@_verbose
 @click.option("-o", "output", type=click.Choice(["json", "name"]), help="Print the Workflow as JSON, or only its name.")
 @click.option(
     "--dry-run",
     is_flag=True,
-    help="Validate the parameters without starting a run. To see what a template would do to a cluster, use "
+    help="Validate the parameters without starting a run. To see what a runbook would do to a cluster, use "
     "`-p dry-run=true`.",
 )
 @cluster_options
@@ -78,14 +97,16 @@ def submit(
     timeout: float | None,
     output: str | None,
     dry_run: bool,
+    mysql_cluster: str | None = None,
+    verbose: bool = False,
 ) -> None:
-    """Start a run of TEMPLATE.
+    """Start a run of RUNBOOK.
 
-    `tiphys templates` lists the templates, and `tiphys templates NAME` shows a template's parameters. TEMPLATE can also
+    `tiphys runbooks` lists the runbooks, and `tiphys runbooks NAME` shows a runbook's parameters. RUNBOOK can also
     be a CronWorkflow, such as reap, to run it now.
     """
     schedule = _find_schedule(cluster, template)
-    template, values, rules = _check_parameters(cluster, template, pairs, schedule)
+    template, values, rules = _check_parameters(cluster, template, _with_cluster(pairs, mysql_cluster), schedule)
     if name is not None and not NAME.fullmatch(name):
         raise ToolError(
             f"{name!r} is not a valid name: use at most 63 characters from a-z, 0-9 and -, with no - at the start or "
@@ -106,17 +127,19 @@ def submit(
     if then_wait:
         if output is None:
             click.echo(f"{run_name} started", err=True)
-        _follow(cluster, run_name, timeout, output)
+        _follow(cluster, run_name, timeout, output, verbose=verbose)
     _print_object(run, output, f"{run_name} started; follow it with `tiphys wait {run_name} -n {cluster.namespace}`")
 
 
 @click.command()
-@click.argument("template", required=False)
+@_runbook
+@_mysql_cluster
 @_parameters
-@click.option("--key", help="Idempotency key. The run is named TEMPLATE-KEY and starts only once. [default: random]")
+@click.option("--key", help="Idempotency key. The run is named RUNBOOK-KEY and starts only once. [default: random]")
 @click.option("--url", help="Base URL of the webhooks. [default: the local platform]")
 @_wait
 @_timeout
+@_verbose
 @click.option("-o", "output", type=click.Choice(["json", "name"]), help="Print the Workflow as JSON, or only its name.")
 @cluster_options
 def trigger(
@@ -128,11 +151,13 @@ def trigger(
     then_wait: bool,
     timeout: float | None,
     output: str | None,
+    mysql_cluster: str | None = None,
+    verbose: bool = False,
 ) -> None:
-    """Start a run of TEMPLATE through its webhook, as a monitoring system would."""
+    """Start a run of RUNBOOK through its webhook, as a monitoring system would."""
     from tiphys.runs.webhook import post
 
-    template, values, _ = _check_parameters(cluster, template, pairs)
+    template, values, _ = _check_parameters(cluster, template, _with_cluster(pairs, mysql_cluster))
     if url is None:
         if cluster.where.platform is None:
             raise ToolError("the webhook URL of this cluster is not known: add --url https://...")
@@ -146,7 +171,7 @@ def trigger(
     if output is None and then_wait:
         click.echo(f"{posted.workflow} {'already exists' if posted.duplicate else 'started'}", err=True)
     if then_wait:
-        _follow(cluster, posted.workflow, timeout, output, appear=30.0)
+        _follow(cluster, posted.workflow, timeout, output, appear=30.0, verbose=verbose)
     if output == "json":
         click.echo(json.dumps(_wait_for_creation(cluster, posted.workflow), indent=2))
     elif output == "name":
@@ -160,13 +185,14 @@ def trigger(
 @click.argument("name")
 @_timeout
 @click.option("-o", "output", type=click.Choice(["json"]), help="Print the finished Workflow as JSON.")
+@_verbose
 @cluster_options
-def wait(cluster: Cluster, name: str, timeout: float | None, output: str | None) -> None:
+def wait(cluster: Cluster, name: str, timeout: float | None, output: str | None, verbose: bool = False) -> None:
     """Wait for run NAME to end.
 
     Exits with 0 if the run succeeds, and 1 if it fails.
     """
-    _follow(cluster, name, timeout, output)
+    _follow(cluster, name, timeout, output, verbose=verbose)
 
 
 @click.command(epilog='\b\nExample:\n  curl -H "Authorization: Bearer $(tiphys token)" ...')
@@ -281,6 +307,10 @@ def _find_file(paths: dict[str, Path], name: str) -> Path:
     return paths[name]
 
 
+def _with_cluster(pairs: tuple[str, ...], mysql_cluster: str | None) -> tuple[str, ...]:
+    return pairs if mysql_cluster is None else (f"cluster={mysql_cluster}", *pairs)
+
+
 def _parse_parameters(pairs: Iterable[str]) -> dict[str, str]:
     values: dict[str, str] = {}
     for pair in pairs:
@@ -302,7 +332,7 @@ def _find_schedule(cluster: Cluster, requested: str | None) -> Object | None:
         return None
     kind, slash, name = requested.rpartition("/")
     if slash and kind not in ("cronwf", "cronworkflow"):
-        raise ToolError(f"{requested!r}: expected the name of a template, or cronwf/NAME")
+        raise ToolError(f"{requested!r}: expected the name of a runbook, or cronwf/NAME")
     if slash:
         return cluster.schedule(name)
     try:
@@ -329,9 +359,7 @@ def _check_parameters(
     values = _parse_parameters(pairs)
     if template is None:
         names = sorted(item["metadata"]["name"] for item in cluster.list("workflowtemplates") if not is_internal(item))
-        raise ToolError(
-            f"specify a template: {', '.join(names) or 'there are none'}. `tiphys templates` describes them"
-        )
+        raise ToolError(f"specify a runbook: {', '.join(names) or 'there are none'}. `tiphys runbooks` describes them")
     if schedule is not None:
         template = str(schedule["metadata"]["name"])
         definition = {"metadata": {"name": template}, "spec": _scheduled_spec(cluster, schedule)}
@@ -363,14 +391,16 @@ def _print_object(run: Object, output: str | None, sentence: str) -> None:
         click.echo(sentence)
 
 
-def _follow(cluster: Cluster, name: str, timeout: float | None, output: str | None, appear: float = 3.0) -> None:
+def _follow(
+    cluster: Cluster, name: str, timeout: float | None, output: str | None, appear: float = 3.0, verbose: bool = False
+) -> None:
     """Follow a run until it ends, print the run or its outputs, and exit with a code that reflects its result."""
     from tiphys.runs.following import follow
     from tiphys.runs.reports import artifacts
 
     target = f"{name} -n {cluster.namespace}"
     try:
-        run = follow(cluster, name, timeout=timeout, appear=appear)
+        run = follow(cluster, name, timeout=timeout, appear=appear, verbose=verbose)
     except KeyboardInterrupt:
         click.echo(
             f"{name} is still running. Follow it with `tiphys wait {target}`, or stop it with `tiphys stop {target}`",
@@ -382,20 +412,22 @@ def _follow(cluster: Cluster, name: str, timeout: float | None, output: str | No
     elif output == "name":
         click.echo(name)
     else:
-        _print_summary(run)
+        _print_summary(run, verbose=verbose)
         if phase_of(run) != "Succeeded":
             commands = [f"`tiphys report {target}`"] if artifacts(run) else []
             click.echo(f"{name} failed; see {' and '.join([*commands, f'`tiphys logs {target}`'])}", err=True)
     sys.exit(0 if phase_of(run) == "Succeeded" else 1)
 
 
-def _print_summary(run: Object, leave_out: Sequence[str] = ()) -> None:
+def _print_summary(run: Object, leave_out: Sequence[str] = (), verbose: bool = True) -> None:
     from rich.console import Console
 
     from tiphys.runs.following import summary
+    from tiphys.runs.results import result
 
     console = Console(soft_wrap=True, highlight=False)
-    for line in summary(run, leave_out=leave_out):
+    is_for_person = sys.stdout.isatty() and not verbose
+    for line in result(run) if is_for_person else summary(run, leave_out=leave_out, verbose=verbose):
         console.print(line)
 
 

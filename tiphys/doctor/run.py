@@ -19,6 +19,7 @@ from tiphys.doctor import (
     check_overlays,
     check_rights,
     check_s3,
+    check_schedules,
 )
 from tiphys.doctor.findings import Finding
 from tiphys.install import instance, upstream
@@ -71,6 +72,7 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
         yield from check_events.stream_limit(events)
         yield from check_events.check(kube)
         yield from check_alerts.check(kube, objects)
+    yield from check_schedules.check(kube)
     yield from check_overlays.check(kube, objects)
     yield from check_images.check(kube, objects)
     yield check_s3.check(kube, s3)

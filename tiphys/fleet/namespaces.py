@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Sequence
+import functools
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
@@ -26,6 +27,8 @@ class Namespace:
     declarations: Declarations = field(default_factory=Declarations)
     runs: list[Object] | str = ""
     settings: Settings | str = ""
+    schedules: list[Object] | str = ""
+    find_template: Callable[[str], Object | None] = lambda _: None
 
 
 def list_clusters(cluster: Cluster) -> list[Object] | str:
@@ -86,7 +89,19 @@ def read_namespace(cluster: Cluster, name: str, known: Sequence[Object] | None, 
             namespace.settings = settings_of(cluster, endpoint)
         except ToolError as error:
             namespace.settings = error.message
+        try:
+            namespace.schedules = cluster.list("cronworkflows")
+        except ToolError as error:
+            namespace.schedules = f"the schedules cannot be read: {error.message}"
+        namespace.find_template = functools.cache(functools.partial(_find_template, cluster))
     return namespace
+
+
+def _find_template(cluster: Cluster, name: str) -> Object | None:
+    try:
+        return cluster.get("workflowtemplates", name)
+    except ToolError:
+        return None
 
 
 def _list_everywhere(cluster: Cluster, path: str, **query: str) -> list[Object]:

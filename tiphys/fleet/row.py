@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
 from steps.backups.binlogs.archive.spans import Span
+from steps.clients.kube.api import Object
 from steps.cluster.health.finding import UNKNOWN
+from steps.cluster.resource import Cluster
 
 MISSING = "missing"
 """Health status of a cluster that is listed in the tiphys-clusters ConfigMap but has no InnoDBCluster."""
@@ -29,8 +32,10 @@ class Row:
     Attributes:
         unknown: Names of the fields that could not be read. In any other field, None means that nothing was found.
         notes: Explanations for unknown values and for problems.
-        next_backup: The next time of the cluster's own backup schedule, if it has one.
+        next_backup: The next time of the cluster's own backup schedule, if it has one and that backup can start.
         move: The phase and the last recorded lag of a move from another server.
+        resource: The InnoDBCluster with its declaration applied, if it exists.
+        runs: The namespace's runs, except those of the backup schedules.
     """
 
     namespace: str
@@ -44,6 +49,8 @@ class Row:
     notes: list[str] = field(default_factory=list)
     next_backup: datetime | None = None
     move: dict[str, Any] | None = None
+    resource: Cluster | None = field(default=None, compare=False, repr=False)
+    runs: Sequence[Object] = field(default=(), compare=False, repr=False)
 
     def mark_unknown(self, reason: object, *fields: str) -> None:
         self.unknown.update(fields)

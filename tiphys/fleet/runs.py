@@ -42,15 +42,22 @@ def health_of(cluster: Object, runs: Sequence[Object], now: datetime) -> tuple[R
         for name, _, health in (pair.partition("=") for pair in outputs.get("clusters", "").split())
         if name == meta["name"] and health in SEVERITIES and at >= created
     ]
-    check = max(checks, key=lambda result: result.at or now, default=None)
+    repairs = [
+        Result(outputs["health"], at, run["metadata"]["name"])
+        for run, at, outputs in _finished(runs, ["auto-repair"])
+        if _parameters(run["spec"].get("arguments")).get("cluster") == meta["name"]
+        if outputs.get("health") in SEVERITIES and at >= created
+    ]
+    check = max([*checks, *repairs], key=lambda result: result.at or now, default=None)
     severity, note = _operator_status(cluster)
     if severity != OK and (check is None or SEVERITIES.index(severity) > SEVERITIES.index(check.outcome)):
         return Result(severity, now), note
+    command = submit_command("check-cluster", meta["namespace"], cluster=meta["name"])
     if check is None or check.at is None:
-        command = submit_command("check-cluster", meta["namespace"], cluster=meta["name"])
         return Result(UNKNOWN), f"no check has finished; run `{command}`"
     if check.outcome != OK:
-        return check, f"see `tiphys report {check.name} -n {meta['namespace']}`"
+        report = f"see `tiphys report {check.name} -n {meta['namespace']}`"
+        return check, f"run `{command}`" if check in repairs else report
     if now - check.at > CHECK_EXPIRES:
         return Result(UNKNOWN, check.at, check.name), "the last check is too old; inspect check-all-clusters"
     return check, ""

@@ -9,6 +9,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.pods import name_of
 from steps.cluster.health.declared import judge_declaration
 from steps.cluster.health.finding import OK, UNKNOWN
 from steps.cluster.migration.record import Phase, active_move
@@ -17,6 +18,13 @@ from steps.cluster.policy.declared import CONFIG_MAP
 from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.core.errors import StepError
 from steps.core.timestamps import require_time
+from steps.orchestration.schedules.status import (
+    BACKUP_ANNOTATION,
+    REAP,
+    judge_schedules,
+    parameter_problems,
+    stopped_schedules,
+)
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import ToolError
 from tiphys.fleet.namespaces import Namespace, find_namespaces, list_clusters, read_namespace
@@ -32,9 +40,18 @@ _RUNS_KEPT = timedelta(days=7)
 
 
 def survey(
-    cluster: Cluster, now: datetime, *, everywhere: bool = False, endpoint: str | None = None, workers: int = WORKERS
+    cluster: Cluster,
+    now: datetime,
+    *,
+    everywhere: bool = False,
+    endpoint: str | None = None,
+    workers: int = WORKERS,
+    only: str = "",
 ) -> tuple[list[Row], list[str]]:
     """Return one row per cluster, sorted by namespace and name, and notes on why the list may be incomplete.
+
+    Args:
+        only: The name of the only cluster to read, or empty for all.
 
     Raises:
         ToolError: The API server does not respond, or rejects the credentials.
@@ -63,6 +80,7 @@ def survey(
             return [
                 clusters.submit(_row, namespace, each, existing.get(each), buckets, now)
                 for each in sorted({*existing, *namespace.declarations.entries})
+                if only in ("", each)
             ]
 
         started = list(namespaces.map(start, sorted(names)))
@@ -84,8 +102,8 @@ def _row(namespace: Namespace, name: str, resource: Object | None, buckets: Buck
         if note and not (isinstance(namespace.runs, str) and row.health.outcome == UNKNOWN):
             row.notes.append(note)
         row.notes += [finding.seen for finding in judge_declaration(namespace.declarations, InnoDBCluster(resource))]
-        if schedule := schedule_of(namespace.declarations.apply(InnoDBCluster(resource))):
-            row.next_backup = next(schedule.times(now))
+        row.resource, row.runs = namespace.declarations.apply(InnoDBCluster(resource)), runs
+        _add_schedules(row, row.resource, namespace, now)
         if move := active_move(InnoDBCluster(resource)):
             is_measured = move.phase == Phase.FOLLOWING and move.status
             row.move = {"phase": move.phase, "lag": move.lag if is_measured else None, "at": move.status_at or None}
@@ -108,6 +126,19 @@ def _row(namespace: Namespace, name: str, resource: Object | None, buckets: Buck
     if row.health.outcome == OK and (row.unknown or namespace.declarations.error):
         row.health = replace(row.health, outcome=UNKNOWN)
     return row
+
+
+def _add_schedules(row: Row, resource: InnoDBCluster, namespace: Namespace, now: datetime) -> None:
+    problems = parameter_problems(resource, namespace.find_template)
+    schedules = [] if isinstance(namespace.schedules, str) else namespace.schedules
+    row.notes += [finding.seen for finding in judge_schedules(resource, schedules, problems)]
+    if (schedule := schedule_of(resource)) is None:
+        return
+    running = {name_of(each) for each in schedules} - {each.name for each in stopped_schedules(schedules)}
+    if isinstance(namespace.schedules, str):
+        row.notes.append(namespace.schedules)
+    elif REAP in running and BACKUP_ANNOTATION not in problems:
+        row.next_backup = next(schedule.times(now))
 
 
 def _add_stored(row: Row, stored: StoredCluster, created: datetime | None) -> None:

@@ -10,13 +10,13 @@ from typing import Any
 
 from steps.backups.catalog.listing import Backup, Catalog, UnfinishedBackup, Verification
 from steps.backups.catalog.manifest import Manifest
+from steps.backups.catalog.retention import Candidate, Decision, decide
 from steps.backups.physical.stored import Recording
 from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.core.errors import Refused
-from steps.runbooks.prune_backups.retention import Candidate, Decision, decide
 from steps.runbooks.prune_backups.step import ownership_of, plan_backups, read_rules
 from tiphys.runs.printed import submit_command
 

@@ -36,7 +36,9 @@ from tiphys.runs.nodes import (
     rows,
     seconds_of,
     waits_for,
+    working_steps,
 )
+from tiphys.runs.results import FOR_PROGRAMS, STYLES, next_lines
 from tiphys.runs.step_messages import StepMessages
 from tiphys.runs.undelivered import require_no_letter
 
@@ -53,6 +55,9 @@ MAX_MESSAGE_CHARACTERS = 400
 """Maximum length of a step's message in line-by-line output."""
 PROGRESS_SECONDS = 60.0
 """Minimum interval between two progress lines for a step."""
+BAR_WIDTH = 20
+STARTING = ("", "PodInitializing", "ContainerCreating")
+"""The messages of a step that starts or runs normally."""
 ICONS = {
     "Pending": ("◌", "dim"),
     "Running": ("●", "cyan"),
@@ -73,12 +78,13 @@ class Display(Protocol):
         """Stop the display, leaving its last state on the screen."""
 
 
-def follow(cluster: Cluster, name: str, *, timeout: float | None, appear: float = 3.0) -> Object:
+def follow(cluster: Cluster, name: str, *, timeout: float | None, appear: float = 3.0, verbose: bool = False) -> Object:
     """Display a run until it ends, and return the final Workflow.
 
     Args:
         timeout: Maximum wait in seconds, or None for no limit.
         appear: Seconds to wait for the run to be created. A webhook responds before its run exists.
+        verbose: Whether to show all of Argo's nodes, and each change of their state.
 
     Raises:
         ToolError: The run did not end in time, or the API server was unreachable for too long.
@@ -87,7 +93,7 @@ def follow(cluster: Cluster, name: str, *, timeout: float | None, appear: float 
     last_response = 0.0
     workflow: Object | None = None
     step_messages = StepMessages(cluster)
-    display: Display = LiveTree() if sys.stderr.isatty() else ChangeLines()
+    display: Display = LiveTree(verbose) if sys.stderr.isatty() else ChangeLines(verbose)
     try:
         for elapsed in poll(seconds, interval=POLL_SECONDS):
             try:
@@ -145,7 +151,8 @@ def _headline(workflow: Object, steps: list[Row]) -> str:
 class LiveTree:
     """Displays a run as a continuously updated tree on the terminal."""
 
-    def __init__(self) -> None:
+    def __init__(self, verbose: bool = True) -> None:
+        self._verbose = verbose
         self._console = Console(stderr=True)
         self._live = Live(console=self._console, refresh_per_second=8, transient=False)
         self._live.start()
@@ -153,22 +160,38 @@ class LiveTree:
     def show(self, workflow: Object, step_messages: StepMessages) -> None:
         # Leave room for the ^C that Ctrl-C prints. Otherwise the line wraps and is never erased.
         width = self._console.width - len("^C") - 1
-        lines = {key: message.text for key, message in step_messages.latest.items()}
+        lines = {
+            key: _with_bar(each.text, step_messages.percents.get(key)) for key, each in step_messages.latest.items()
+        }
         for notice in step_messages.new_notices():
             self._console.print(Text(notice))
-        self._live.update(Constrain(tree(workflow, lines, width, step_messages.errors), width))
+        self._live.update(Constrain(tree(workflow, lines, width, step_messages.errors, self._verbose), width))
 
     def close(self) -> None:
         self._live.stop()
 
 
+def _with_bar(text: str, percent: float | None) -> str:
+    if percent is None:
+        return text
+    done = round(BAR_WIDTH * min(max(percent, 0), 100) / 100)
+    return f"{'━' * done}{'╌' * (BAR_WIDTH - done)} {text}"
+
+
 def tree(
-    workflow: Object, lines: Mapping[str, str], width: int = 80, messages: Mapping[str, str] | None = None
+    workflow: Object,
+    lines: Mapping[str, str],
+    width: int = 80,
+    messages: Mapping[str, str] | None = None,
+    verbose: bool = True,
 ) -> Tree:
     """Return a tree with each step's icon, name, duration and message, and each running step's latest log message."""
     name, line_width = workflow["metadata"]["name"], max(width - 1, 20)
     steps = _rows_with_messages(workflow, messages or {})
     message = _headline(workflow, steps)
+    if not verbose:
+        steps = working_steps(workflow, steps)
+        message = "" if any(row.message and row.depth for row in _failed_steps(steps)) else message
     root = Tree(label(Row("", 0, name, phase_of(workflow), message, seconds_of(workflow), "", 1)))
     branches = [root]
     for row in steps:
@@ -198,9 +221,10 @@ def label(row: Row) -> Text:
 
 
 class ChangeLines:
-    """Prints one line to stderr for each state change of a step."""
+    """Prints to stderr each state change of a step or, unless `verbose`, only how it ends and what it waits for."""
 
-    def __init__(self) -> None:
+    def __init__(self, verbose: bool = True) -> None:
+        self._verbose = verbose
         self._states: dict[str, tuple[Any, ...]] = {}
         self._pending: set[tuple[str, str]] = set()
         self._printed: dict[str, str] = {}
@@ -222,7 +246,8 @@ class ChangeLines:
         # Timestamps are in whole seconds, so sort steps with the same timestamp by nesting depth.
         # Sorting by depth shows a parent step as starting before its child steps and ending after them.
         depths = {row.id: -row.depth if row.phase in DONE else row.depth for row in all_steps}
-        steps = [row for row in all_steps if row.name != name]
+        shown = all_steps if self._verbose else working_steps(workflow, all_steps)
+        steps = [row for row in shown if row.name != name]
         steps.sort(key=lambda row: (row.at or datetime.now(UTC), depths[row.id]))
         for row in [*steps, run_row] if run_row.phase in OVER else [run_row, *steps]:
             self._print_change(row)
@@ -250,7 +275,8 @@ class ChangeLines:
 
     def _print_change(self, row: Row) -> None:
         state = (row.phase, row.message)
-        if self._states.get(row.id) == state:
+        is_routine = bool(row.id) and row.phase in ("Pending", "Running") and row.message in STARTING
+        if self._states.get(row.id) == state or (is_routine and not self._verbose):
             return
         if row.phase == "Pending":
             if (row.id, row.message) in self._pending:
@@ -265,18 +291,11 @@ class ChangeLines:
         print(f"{at.astimezone():%H:%M:%S} {row.name} {row.phase}{after}{tail}", file=sys.stderr, flush=True)
 
 
-STYLES = {"PASS": "bold green", "FAIL": "bold red", "INVALID": "bold yellow", "ABORTED": "bold yellow"}
-_FOR_PROGRAMS = ("checked-at", "cluster-metrics", "critical-findings")
-"""Run outputs that are not displayed, because they only repeat the run's summary for metrics and notifications."""
-
-
-def summary(workflow: Object, *, leave_out: Sequence[str] = ()) -> list[Text]:
+def summary(workflow: Object, *, leave_out: Sequence[str] = (), verbose: bool = True) -> list[Text]:
     """Format a run's global outputs as a two-column table, with the verdict first, and then its advice."""
-    hidden = (*leave_out, *_FOR_PROGRAMS)
-    entries = next_of(workflow)
-    if entries or outputs_of(workflow).get(advice.NEXT) == "[]":
+    hidden = (*leave_out, *FOR_PROGRAMS)
+    if next_of(workflow) or outputs_of(workflow).get(advice.NEXT) == "[]":
         hidden += (advice.NEXT,)
-    steps = advice.lines(entries, workflow["metadata"].get("namespace", "")) if entries else []
     outputs = {name: value for name, value in outputs_of(workflow).items() if value and name not in hidden}
     if "report" in outputs:
         # Label the `report` output as an S3 key, so that users do not mistake it for a local path.
@@ -290,4 +309,4 @@ def summary(workflow: Object, *, leave_out: Sequence[str] = ()) -> list[Text]:
     return [
         Text.assemble((f"{name:<{longest}}" + ("\n" if "\n" in value else "  "), "dim"), (value, STYLES.get(value, "")))
         for name, value in ordered
-    ] + ([Text("Next:", "bold"), *map(Text, steps)] if steps else [])
+    ] + next_lines(workflow, verbose=verbose)

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from itertools import zip_longest
 
 from steps.clients.kube import workflows
 from steps.clients.kube.api import Object
-from steps.clients.kube.failures import OUT_OF_MEMORY, describe, failure_of, failures_of, is_generic
+from steps.clients.kube.failures import NOTIFY, OUT_OF_MEMORY, describe, failure_of, failures_of, is_generic
 from steps.clients.kube.workflows import FAILED, OVER, nodes_of, outputs_of, supplied_parameters, suspended_nodes
 from steps.core import timestamps
 
@@ -78,6 +79,18 @@ def rows(workflow: Object, now: datetime | None = None) -> list[Row]:
 
     add({""}, 0)
     return steps
+
+
+def working_steps(workflow: Object, steps: list[Row]) -> list[Row]:
+    """Return, as a flat list, the `rows` that do work, wait or fail. Groups, skipped steps and hooks are omitted."""
+    working = []
+    for row, following in zip_longest(steps, steps[1:]):
+        is_group = following is not None and following.depth > row.depth and not row.pod
+        is_skipped = row.phase in ("Skipped", "Omitted")
+        is_quiet = row.name in (NOTIFY, "onExit") and row.phase not in FAILED
+        if not (is_group or is_skipped or is_quiet):
+            working.append(replace(row, depth=int(row.name != workflow["metadata"]["name"])))
+    return working
 
 
 def pod_name(workflow: Object, node: Object) -> str:

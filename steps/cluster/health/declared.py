@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 
 from steps.clients.kube.kubectl import kubectl
@@ -10,21 +11,26 @@ from steps.cluster.policy.auto_repair import AUTO_REPAIR, RepairPolicy
 from steps.cluster.policy.backup_schedule import BackupSchedule
 from steps.cluster.policy.declaration import BACKUP_SCHEDULE, PROTECTED
 from steps.cluster.policy.declared import CONFIG_MAP, Declarations
+from steps.cluster.policy.own_keys import LABEL, Key, Mistake, find_mistakes
 from steps.cluster.policy.production import is_production
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
+from steps.core.advice import manual
+from steps.core.report.text import sentence
 
 CHECK = "declaration"
 
 
 def judge_declaration(declarations: Declarations, cluster: Cluster) -> list[Finding]:
-    """Check a cluster's entry in the ConfigMap tiphys-clusters.
+    """Check a cluster's own labels and annotations, and its entry in the ConfigMap tiphys-clusters.
 
     `cluster` must be the InnoDBCluster as Kubernetes stores it, before the entry's labels and annotations are merged
     in.
     """
     declared = declarations.apply(cluster)
-    findings = _judge_schedule(declared) + [
+    stored = Cluster(cluster)
+    findings = [_judge_mistake(stored, each) for each in find_mistakes(stored)]
+    findings += _judge_schedule(Cluster(declared)) + [
         Finding(AUTO_REPAIR, WARNING, seen, "that runbook does not start automatically", "correct the annotation")
         for seen in RepairPolicy.of(declared).problems
     ]
@@ -35,6 +41,30 @@ def judge_declaration(declarations: Declarations, cluster: Cluster) -> list[Find
     advice = f"remove the key from the cluster or from ConfigMap {CONFIG_MAP}, or make the values equal"
     conflicts = declarations.conflicts(cluster)
     return findings + [Finding(CHECK, WARNING, seen, "one of the values is ignored", advice) for seen in conflicts]
+
+
+def _judge_mistake(cluster: Cluster, mistake: Mistake) -> Finding:
+    found, intended = mistake.found, mistake.intended
+
+    def command(key: Key, change: str) -> str:
+        verb = "label" if key.kind == LABEL else "annotate"
+        return kubectl(f"{verb} innodbcluster {cluster.name} -n {cluster.namespace} --overwrite {shlex.quote(change)}")
+
+    commands = []
+    # If the intended key is already set, the mistaken one is only removed.
+    is_same_key = intended is not None and (intended.kind, intended.name) == (found.kind, found.name)
+    if intended and (is_same_key or not _is_set(cluster, intended)):
+        commands.append(command(intended, f"{intended.name}={intended.value}"))
+    if not is_same_key:
+        commands.append(command(found, f"{found.name}-"))
+    seen = f"the {found.kind} {found.name}={found.value:.60} {mistake.problem}"
+    action = "\n".join([f"{'Correct' if intended else 'Correct or remove'} it:", *commands])
+    advice = manual(action, f"{cluster.name}: {seen}. {sentence(mistake.effect)}")
+    return Finding(f"{found.kind}s", WARNING, seen, mistake.effect, " && ".join(commands), [advice])
+
+
+def _is_set(cluster: Cluster, key: Key) -> bool:
+    return key.name in (cluster.labels if key.kind == LABEL else cluster.annotations)
 
 
 def _judge_schedule(cluster: Cluster) -> list[Finding]:

@@ -11,14 +11,8 @@ from dataclasses import dataclass, field
 
 from steps.clients.kube.errors import Forbidden
 from steps.cluster.client import Kube
-from steps.cluster.policy.declaration import (
-    DRILLS,
-    ENVIRONMENT,
-    PROTECTED,
-    Declaration,
-    parse_declaration,
-    standard_value,
-)
+from steps.cluster.policy.declaration import DRILLS, Declaration, parse_declaration, standard_value
+from steps.cluster.policy.own_keys import effective_labels
 from steps.cluster.policy.production import is_production, is_protected
 from steps.cluster.resource import Cluster
 from steps.core.errors import Refused
@@ -45,16 +39,17 @@ class Declarations:
         return cls({name: parse_declaration(text) for name, text in sorted((data or {}).items())})
 
     def apply(self, cluster: Cluster) -> Cluster:
-        """Return a copy of a cluster with its declared labels and annotations added.
+        """Return a cluster with standard spellings in its labels, and with its declared labels and annotations added.
 
         If the InnoDBCluster and its declaration set the same key, the InnoDBCluster's value takes precedence. As an
         exception, a declared label that forbids drills or marks the cluster as production or protected always applies.
         """
-        meta = cluster["metadata"]
-        if (entry := self.entries.get(meta["name"])) is None:
+        meta, own = cluster["metadata"], effective_labels(Cluster(cluster))
+        if meta["name"] not in self.entries and own == (meta.get("labels") or {}):
             return cluster
+        entry = self.entries.get(meta["name"], Declaration())
         safer = {key: value for key, value in entry.labels.items() if _is_safer(key, value)}
-        labels = {**entry.labels, **(meta.get("labels") or {}), **safer}
+        labels = {**entry.labels, **own, **safer}
         annotations = {**entry.annotations, **(meta.get("annotations") or {})}
         return Cluster({**cluster, "metadata": {**meta, "labels": labels, "annotations": annotations}})
 
@@ -99,7 +94,7 @@ class Declarations:
             for section, declared in (("labels", entry.labels), ("annotations", entry.annotations))
             for key, value in declared.items()
             if (own := (meta.get(section) or {}).get(key, value)) != value
-            and not (key in (ENVIRONMENT, PROTECTED) and standard_value(key, own) == value)
+            and not (section == "labels" and standard_value(key, own) == value)
         ]
 
 
@@ -150,7 +145,7 @@ def may_be_on(kube: Kube, cluster: Cluster, label: str) -> bool:
     the cluster's entry there is invalid or unreadable.
     """
     meta = cluster["metadata"]
-    if (value := (meta.get("labels") or {}).get(label)) is None:
+    if (value := effective_labels(Cluster(cluster)).get(label)) is None:
         declarations = read_declarations(kube)
         value = declarations.entries.get(meta["name"], Declaration()).labels.get(label)
         if value is None:

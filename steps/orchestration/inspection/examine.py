@@ -27,6 +27,7 @@ from steps.core.advice import Advice, ranked
 from steps.orchestration.diagnosis.diagnose import diagnose
 from steps.orchestration.inspection.judge import Inspection, judge_all
 from steps.orchestration.inspection.space import with_remedies
+from steps.orchestration.schedules.status import check_schedules
 
 
 @dataclass(frozen=True)
@@ -85,7 +86,11 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         protection=backup_status(resource, backups, read_backup_limit(kube)),
         archiving=read_archiving(resource, backups),
         comparison=diagnosis.comparison,
-        declaration=[*judge_declaration(declarations, snapshot.cluster), *suggest_protection(resource)],
+        declaration=[
+            *judge_declaration(declarations, snapshot.cluster),
+            *check_schedules(kube, resource),
+            *suggest_protection(resource),
+        ],
         accounts=[
             *check_accounts(kube, snapshot.topology, credentials, timeout),
             *check_logins(kube, snapshot, credentials, timeout),

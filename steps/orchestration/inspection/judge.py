@@ -31,7 +31,7 @@ class Inspection:
         volumes: Data volumes of the servers.
         config: The copy of ``spec.mycnf`` in the cluster's ConfigMap, or None if it could not be read.
         config_error: Reason why the ConfigMap could not be read.
-        declaration: Findings about the cluster's entry in ConfigMap tiphys-clusters.
+        declaration: Findings about the cluster's labels, annotations and schedules.
         accounts: Findings about the operator and Router accounts of other clusters, and about applications' Secrets.
     """
 

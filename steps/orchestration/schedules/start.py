@@ -12,6 +12,7 @@ from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import FAILED, INSTANCE_LABEL, phase_of
 from steps.cluster.client import Kube
 from steps.cluster.policy.declared import CONFIG_MAP, read_declarations
+from steps.cluster.policy.own_keys import allows_pruning
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, SCRATCH_LABEL
 from steps.core.advice import Advice, Risk, manual, submit
@@ -50,7 +51,7 @@ class ScheduleProblem(StepError):
     """A run could not be started, or a cluster has no sufficiently recent good backup."""
 
 
-def select_clusters(kube: Kube, label: str) -> tuple[list[Cluster], list[str]]:
+def select_clusters(kube: Kube, label: str, *, for_pruning: bool = False) -> tuple[list[Cluster], list[str]]:
     """Return the clusters that have the opt-in label `label`, and a list of configuration problems.
 
     The label can be set on the InnoDBCluster or in the ConfigMap tiphys-clusters. A problem is reported if an entry in
@@ -67,7 +68,8 @@ def select_clusters(kube: Kube, label: str) -> tuple[list[Cluster], list[str]]:
                 f"cluster {name} is declared in ConfigMap {CONFIG_MAP} but does not exist. Create or restore it, or "
                 "correct its entry"
             )
-    clusters = opted_in([declarations.apply(cluster) for cluster in existing], label)
+    candidates = [cluster for cluster in existing if allows_pruning(cluster) or not for_pruning]
+    clusters = opted_in([declarations.apply(cluster) for cluster in candidates], label)
     return clusters, [f"{problem[0].upper()}{problem[1:]}." for problem in problems]
 
 
@@ -107,14 +109,20 @@ def weekly_workflow(template: Object, cluster: Cluster, day: str) -> Object | No
     Raises:
         BadParameters: The annotation is invalid. This is raised even on days when no weekly backup is due.
     """
-    if template["metadata"]["name"] != BACKUP or not (values := _read_annotation(template, cluster, WEEKLY_BACKUP)):
+    if template["metadata"]["name"] != BACKUP or not (values := read_parameters(template, cluster, WEEKLY_BACKUP)):
         return None
-    wanted = values.pop("day", "sunday")
+    is_due = datetime.strptime(day, "%Y%m%d").replace(tzinfo=UTC).weekday() in weekdays_of(values)
+    values.pop("day", None)
+    return _workflow(template, cluster, f"{day}-weekly", values) if is_due else None
+
+
+def weekdays_of(values: Mapping[str, str]) -> list[int]:
+    """Return the weekdays that the parameters of a weekly backup select. Raise BadParameters if there are none."""
+    wanted = values.get("day", "sunday")
     matches = [number for number, name in enumerate(WEEKDAYS) if len(wanted) > 1 and name.startswith(wanted.lower())]
     if not matches:
         raise BadParameters(f"its annotation {WEEKLY_BACKUP} has day={wanted!r:.40}; expected a weekday such as sunday")
-    is_due = datetime.strptime(day, "%Y%m%d").replace(tzinfo=UTC).weekday() in matches
-    return _workflow(template, cluster, f"{day}-weekly", values) if is_due else None
+    return matches
 
 
 def _workflow(template: Object, cluster: Cluster, suffix: str, parameters: Mapping[str, str]) -> Object:
@@ -132,10 +140,11 @@ def annotated_parameters(template: Object, cluster: Cluster) -> dict[str, str]:
     Raises:
         BadParameters: The annotation is malformed or sets an unknown parameter.
     """
-    return _read_annotation(template, cluster, f"tiphys.dev/{template['metadata']['name']}")
+    return read_parameters(template, cluster, f"tiphys.dev/{template['metadata']['name']}")
 
 
-def _read_annotation(template: Object, cluster: Cluster, key: str) -> dict[str, str]:
+def read_parameters(template: Object, cluster: Cluster, key: str) -> dict[str, str]:
+    """Return the parameters for a template in the annotation `key`. Raise BadParameters if one is unknown."""
     name = name_of(template)
     text = str(cluster.annotations.get(key) or "")
     if name == PRUNE or not text:

@@ -57,6 +57,7 @@ class AutoRepairOutputs:
     outcome: str = parameter("healed, stopped, waiting (for an approval) or unneeded.", is_global=True)
     summary: str = parameter("The result of each cure, and the reason for stopping.", is_global=True)
     reasons: str = parameter("Why the cures were started.", is_global=True)
+    health: str = parameter("The cluster's health at the last check, or empty.", is_global=True, default="")
 
 
 class AutoRepair:
@@ -67,6 +68,7 @@ class AutoRepair:
         self.history = History(**read_record(self.kube, AUTO_REPAIR, self.cluster))
         self.results: list[str] = []
         self.reasons: list[str] = []
+        self.health = ""
 
     def run(self) -> AutoRepairOutputs:
         while True:
@@ -88,6 +90,7 @@ class AutoRepair:
         settling = SETTLE_SECONDS if self.results else 0
         for elapsed in poll(options.wait_seconds + options.operator_seconds + settling, interval=CHECK_SECONDS):
             checked = examine(self.kube, self.cluster.name, backups)
+            self.health = checked.health
             if not has_incident(checked):
                 return []
             first = checked.next[0]
@@ -141,7 +144,7 @@ class AutoRepair:
     def _end(self, outcome: str, sentence: str, *advice: Advice) -> AutoRepairOutputs:
         self._save()
         offer_only(*advice)
-        return AutoRepairOutputs(outcome, " ".join([*self.results, sentence]), " ".join(self.reasons))
+        return AutoRepairOutputs(outcome, " ".join([*self.results, sentence]), " ".join(self.reasons), self.health)
 
 
 @step(AUTO_REPAIR)

@@ -13,6 +13,7 @@ from steps.backups.catalog.json_head import head_of
 from steps.backups.catalog.leases import active_leases
 from steps.backups.catalog.listing import OPERATOR_REQUESTS, UnfinishedBackup, read_catalog
 from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.catalog.retention import Decision, RetentionRules
 from steps.backups.dump_format.layout import DONE, INSTANCE, InvalidDump, backup_prefix
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.inventory import OpenUpload, abort_upload, delete_objects, server_time
@@ -20,7 +21,6 @@ from steps.clients.s3.retry import ObjectUnreadable
 from steps.core.log import log
 from steps.core.timestamps import require_time
 from steps.runbooks.prune_backups.ownership import Ownership
-from steps.runbooks.prune_backups.retention import Decision, RetentionRules
 
 REMOVING = "removing"
 """Bucket folder that has one marker object for each backup whose deletion has started."""

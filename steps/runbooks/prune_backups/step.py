@@ -27,10 +27,12 @@ from steps.backups.catalog.listing import (
     Catalog,
     read_catalog,
 )
+from steps.backups.catalog.retention import Candidate, RetentionRules, RuleSource, decide
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import list_objects, list_uploads
 from steps.cluster.resource import Cluster
+from steps.core.advice import offer_only
 from steps.core.declare import TargetOptions, artifact, option_field, parameter, step
 from steps.core.errors import BadParameters
 from steps.core.log import log
@@ -41,7 +43,6 @@ from steps.runbooks.prune_backups.binlogs import PrunedHistory, prune_binlogs
 from steps.runbooks.prune_backups.ownership import Ownership
 from steps.runbooks.prune_backups.record import UNKNOWN, record_key
 from steps.runbooks.prune_backups.removal import REMOVING, PrunePlan, apply, finish_removals
-from steps.runbooks.prune_backups.retention import Candidate, RetentionRules, RuleSource, decide
 
 ANNOTATION = "tiphys.dev/prune-backups"
 """InnoDBCluster annotation that holds the cluster's retention rules, such as ``keep-daily=14 keep-monthly=12``."""
@@ -335,6 +336,8 @@ def _outputs(
     if plan.foreign:
         name, reason = next(iter(plan.foreign.items()))
         line += f"; {len(plan.foreign)} more backups are not ours, such as {name}: {reason}"
+    if dry_run and not (removed or leftovers or size or any(history.objects for history in binlogs)):
+        offer_only()  # The default advice is the real run, which would remove nothing.
     report = outputs_folder() / REPORT
     document = {
         "dryRun": dry_run,

@@ -94,7 +94,7 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
     """
     kube = client.connect(namespace)
     label = OPT_IN[template]
-    clusters, declaration_problems = select_clusters(kube, label)
+    clusters, declaration_problems = select_clusters(kube, label, for_pruning=template == PRUNE)
     if not clusters:
         if declaration_problems:
             raise ScheduleProblem(" ".join(declaration_problems), outputs=StartForClustersOutputs(0, 0, ""))

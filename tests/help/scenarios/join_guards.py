@@ -1,6 +1,6 @@
 """Runs a join guard for each cluster of a platform, as the label that the production checklist recommends would.
 
-Scenarios restart members outside runbooks, and suspend the schedule that starts guards. Without a guard, they would
+Scenarios restart members outside runbooks, and postpone the schedule that starts guards. Without a guard, they would
 meet MySQL's bug at random. A test that wants no such guard sets the label, to any value.
 """
 

@@ -10,6 +10,7 @@ import pytest
 
 from steps.clients.s3.bucket import Bucket
 from tests.help.scenarios.platform_run import start, stop
+from tests.help.scenarios.schedules import postponed
 from tiphys.local.process.settings import Settings
 from tiphys.local.s3.credentials import load_or_make
 
@@ -20,9 +21,8 @@ pytestmark = pytest.mark.soak
 def own_platform():
     running = start()
     try:
-        for schedule in running.kube.all("cronworkflows"):
-            running.kube.patch("cronworkflows", schedule["metadata"]["name"], {"spec": {"suspend": True}})
-        yield running
+        with postponed(running.kube):
+            yield running
     finally:
         assert not stop(running)
 

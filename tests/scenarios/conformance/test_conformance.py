@@ -8,7 +8,6 @@ from typing import get_args
 
 import pytest
 
-from steps.clients.kube.pods import name_of
 from steps.clients.s3.settings import CONFIG_MAP
 from steps.cluster.locks import cluster_lock
 from steps.cluster.policy.declaration import PROTECTED
@@ -16,6 +15,7 @@ from steps.core.errors import Refused
 from steps.core.runbook import Change, Disruption, declarations, lock_owner
 from steps.orchestration.manifest import arguments_of
 from tests.help.scenarios.platform_run import older_version, wait_for
+from tests.help.scenarios.schedules import postponed
 from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS, STORAGE_CLASS, WORK_TABLES, Subject
 from tests.scenarios.conformance.conformance_situations import SITUATIONS, Situation
 from tiphys.clients.cluster import Address, Cluster
@@ -37,16 +37,13 @@ def runbooks(has, *, all_cheap=False):
 
 @pytest.fixture(scope="module")
 def bucket(platform):
-    """Prepare the platform. The schedules are suspended, because `reap` would remove what a run has left."""
+    """Prepare the platform. The schedules are postponed, because `reap` would remove what a run has left."""
     kube = platform.kube
     storage_class = {"metadata": {"name": STORAGE_CLASS}, "provisioner": "local", "allowVolumeExpansion": True}
     kube._call("POST", "/apis/storage.k8s.io/v1/storageclasses", "create", body=storage_class)
     with ExitStack() as stack:
         stack.callback(kube._call, "DELETE", f"/apis/storage.k8s.io/v1/storageclasses/{STORAGE_CLASS}", "delete")
-        for schedule in kube.all("cronworkflows"):
-            before = {"spec": {"suspend": schedule["spec"].get("suspend")}}
-            stack.callback(kube.patch, "cronworkflows", name_of(schedule), before)
-            kube.patch("cronworkflows", name_of(schedule), {"spec": {"suspend": True}})
+        stack.enter_context(postponed(kube))
         yield stack.enter_context(bucket_of(Cluster(Address(platform.home / "kubeconfig", None, kube.namespace))))
 
 

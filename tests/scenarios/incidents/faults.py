@@ -18,6 +18,7 @@ from tests.help.local.damage import crash, server_files
 from tests.help.scenarios import resource_faults as resources
 from tests.help.scenarios.cluster_health import lock_of
 from tests.help.scenarios.platform_run import wait_for
+from tests.help.scenarios.schedules import postponed
 from tests.help.waiting import eventually
 from tests.scenarios.incidents.site import APPLICATION
 
@@ -245,9 +246,7 @@ def deleted_claim(site):
 
 
 def stale_lock(site):
-    suspended = site.kube.get("cronworkflows", "reap")["spec"].get("suspend")
-    site.kube.patch("cronworkflows", "reap", {"spec": {"suspend": True}})
-    site.stack.callback(site.kube.patch, "cronworkflows", "reap", {"spec": {"suspend": suspended}})
+    site.stack.enter_context(postponed(site.kube, "reap"))
     acquire_lock(site.kube, site.name, ClusterLock("deleted-run", "switch-primary", "2026-01-01T00:00:00+00:00"))
     yield
     assert not lock_of(site.platform, site.name)

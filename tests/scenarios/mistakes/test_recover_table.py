@@ -61,9 +61,9 @@ def held_before_swap(platform, run):
 
 @pytest.mark.soak
 @pytest.mark.timeout(1800)
+@pytest.mark.usefixtures("without_reap")
 def test_dropped_table_is_recovered_under_writes_and_nothing_is_left_behind(platform):
     kube = platform.kube
-    kube.patch("cronworkflows", "reap", {"spec": {"suspend": True}})
     platform.succeeds("deploy-cluster", cluster=CLUSTER, servers=2, routers=1, mycnf="sync_binlog=0")
     shop = Shop(platform, CLUSTER)
     table = f"{shop.schema}.orders"
@@ -116,6 +116,5 @@ def test_dropped_table_is_recovered_under_writes_and_nothing_is_left_behind(plat
             assert written > acknowledged or name == "payments"
         assert_nothing_left(platform, run)
     finally:
-        kube.patch("cronworkflows", "reap", {"spec": {"suspend": False}})
         shop.archive("off")
         kube.delete("innodbclusters", CLUSTER)

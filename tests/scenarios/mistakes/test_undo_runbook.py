@@ -18,9 +18,9 @@ ROWS = 400
 
 @pytest.mark.soak
 @pytest.mark.timeout(1800)
+@pytest.mark.usefixtures("without_reap")
 def test_wrong_delete_is_previewed_approved_and_undone_across_interruptions(platform, tmp_path):
     kube = platform.kube
-    kube.patch("cronworkflows", "reap", {"spec": {"suspend": True}})
     platform.succeeds("deploy-cluster", cluster=CLUSTER, servers=1, routers=1, mycnf="sync_binlog=0")
     shop = Shop(platform, CLUSTER)
     try:
@@ -73,6 +73,5 @@ def test_wrong_delete_is_previewed_approved_and_undone_across_interruptions(plat
             assert "private newer" in next(tmp_path.glob("**/report.html")).read_text()
             assert f"id={ROWS - 1}" in next(tmp_path.glob("**/report-conflicts.csv")).read_text()
     finally:
-        kube.patch("cronworkflows", "reap", {"spec": {"suspend": False}})
         shop.archive("off")
         kube.delete("innodbclusters", CLUSTER)

@@ -20,10 +20,9 @@ from tests.help.scenarios.platform_run import UNSYNCED, kill_server, wait_for
 pytestmark = [pytest.mark.soak, pytest.mark.both_versions, pytest.mark.timeout(1800)]
 
 
+@pytest.mark.usefixtures("without_reap")
 def test_manual_with_a_failover_and_an_outage(platform, tmp_path, request):
     kube = platform.kube
-    kube.patch("cronworkflows", "reap", {"spec": {"suspend": True}})
-    request.addfinalizer(lambda: kube.patch("cronworkflows", "reap", {"spec": {"suspend": False}}))
     platform.succeeds("deploy-cluster", cluster="new", routers=1, binlogs="on", mycnf=UNSYNCED)
     request.addfinalizer(lambda: kube.delete("innodbclusters", "new"))
     root = root_credentials(kube, kube.cluster("new"))

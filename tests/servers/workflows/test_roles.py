@@ -52,6 +52,7 @@ ACCOUNTS_BY_MODULE = {
     # With other accounts, a load does not defer the indexes of large tables.
     "backups/loading/sort_space.py": [RUNBOOKS],
     "runbooks/import_sql/script/beside.py": [RUNBOOKS],
+    "orchestration/schedules/status.py": [RUNBOOKS],
     "cluster/application_login.py": [RUNBOOKS],
     "runbooks/restore/next_steps.py": [RUNBOOKS],
     "cluster/events/handover.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, SET_RESOURCES, DRAINS, "tiphys-repairs"],

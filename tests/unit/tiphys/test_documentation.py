@@ -216,6 +216,7 @@ def test_examples_pass_valid_parameters_to_their_runbook(page: Path) -> None:
         arguments = yaml.load(manifest, yaml.CSafeLoader)["spec"].get("arguments", {})
         known = {parameter["name"]: parameter for parameter in arguments.get("parameters", [])}
         given = dict(words[index + 1].split("=", 1) for index, word in enumerate(words) if word == "-p")
+        given |= {"cluster": words[words.index("-c") + 1]} if "-c" in words else {}
         required = {name for name, parameter in known.items() if "value" not in parameter}
         assert required <= given.keys() <= known.keys(), words
         assert all(value in known[name].get("enum", [value]) for name, value in given.items()), words

@@ -4,7 +4,7 @@ kind: CronWorkflow
 metadata:
   name: schedule-binlogs
   annotations:
-    tiphys.dev/cluster-selector: tiphys.dev/binlogs=on|tiphys.dev/join-guard=on
+    tiphys.dev/cluster-selector: tiphys.dev/binlogs in (on,true,yes)|tiphys.dev/join-guard in (on,true,yes)
     workflows.argoproj.io/description: 'Keeps an archiver running for every cluster labelled `tiphys.dev/binlogs: on`.'
     workflows.argoproj.io/title: Schedule binlog archives
   labels:

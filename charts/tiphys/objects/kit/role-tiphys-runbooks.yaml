@@ -119,6 +119,24 @@ rules:
       - list
   - apiGroups:
       - argoproj.io
+    resources:
+      - cronworkflows
+    verbs:
+      - list
+  - apiGroups:
+      - argoproj.io
+    resourceNames:
+      - backup
+      - verify-backup
+      - game-day
+      - archive-binlogs
+      - compare-members
+    resources:
+      - workflowtemplates
+    verbs:
+      - get
+  - apiGroups:
+      - argoproj.io
     resourceNames:
       - nightly-backup
     resources:

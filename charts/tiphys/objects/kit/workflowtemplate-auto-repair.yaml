@@ -244,6 +244,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/reasons
+          - name: health
+            description: The cluster's health at the last check, or empty.
+            globalName: health
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/health
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next

@@ -12,6 +12,7 @@ import pytest
 
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.manifest import MANIFEST, NotADump
+from steps.backups.catalog.retention import Decision
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.encryption import MAGIC
 from steps.backups.physical import monitor, playback, protocol
@@ -26,7 +27,6 @@ from steps.clients.mysql.connection import query, session
 from steps.cluster.resource import Cluster
 from steps.core.errors import Refused, StepError, Temporary
 from steps.runbooks.backup.decrypt import FolderTarget, decrypt_files
-from steps.runbooks.prune_backups.retention import Decision
 from steps.runbooks.restore.find_backup import find_backup as find_step
 from steps.runbooks.restore.step import restore
 from steps.runbooks.verify_backup.objects import check_objects

@@ -14,6 +14,7 @@ from steps.runbooks.reap.step import reap
 from tests.help.server_fixtures import own_kube as own_kube  # Imported as a pytest fixture.
 from tiphys.cli import cli
 from workflows import backup
+from workflows.reap import build as reap_schedule
 
 
 @pytest.fixture(autouse=True)
@@ -52,6 +53,7 @@ def test_declared_schedule_is_started_by_reap_and_shown_by_the_cli(kube):
     [run] = kube.all("workflows")
     assert {"name": "exclude", "value": "logs.*"} in run["spec"]["arguments"]["parameters"]
     assert run["spec"]["ttlStrategy"]["secondsAfterSuccess"] == 7200
+    kube.create("cronworkflows", reap_schedule().to_dict())
     before = datetime.now(UTC)
     [row] = json.loads(CliRunner().invoke(cli, ["clusters", "--json"]).stdout)["clusters"]
     assert datetime.fromisoformat(row["next_backup"]) > before

@@ -25,7 +25,8 @@ NUMBERS = itertools.count()
 def checked(advice):
     critical = [SimpleNamespace(check="writes")] if ROUTER in advice else []
     diagnosis = SimpleNamespace(advice=[] if critical else advice)
-    return SimpleNamespace(next=advice, of=lambda _: critical, inspection=SimpleNamespace(diagnosis=diagnosis))
+    inspection, health = SimpleNamespace(diagnosis=diagnosis), "critical" if advice else "ok"
+    return SimpleNamespace(next=advice, of=lambda _: critical, inspection=inspection, health=health)
 
 
 @pytest.fixture
@@ -80,7 +81,8 @@ def test_at_most_three_cures_start_in_an_hour(kube, repair, monkeypatch):
     assert len(cures(kube)) == 3
     later = step.time.time() + 3601
     monkeypatch.setattr(step, "time", SimpleNamespace(time=lambda: later))
-    assert repair([REPAIR], []).outcome == "healed"
+    healed = repair([REPAIR], [])
+    assert (healed.outcome, healed.health) == ("healed", "ok")
 
 
 def test_useless_cure_is_not_repeated_until_the_incident_has_ended(kube, repair):

@@ -114,7 +114,7 @@ def test_list_filters_by_cluster(s3: Server) -> None:
     _, out, _ = call("list", "-c", "bank")
     assert [line.split()[0] for line in out.splitlines()] == ["NAME", "bank-20261101-013000"]
     _, out, _ = call("list", "--cluster", "nobody")
-    assert "no finished backup of nobody. Create one: tiphys submit backup -n tiphys -p cluster=nobody" in out
+    assert "There is no cluster nobody, and no backup of it. These are known: bank, shop." in " ".join(out.split())
 
 
 @pytest.mark.parametrize("form", ["json", "yaml"])

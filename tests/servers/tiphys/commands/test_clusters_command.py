@@ -182,3 +182,13 @@ def test_cluster_is_not_ok_if_one_of_its_objects_is_forbidden(team, monkeypatch,
     deny(monkeypatch, f"/{resource}")
     row = rows("-n", name)[name, "db"]
     assert row["health"]["status"] == "unknown" and "403" in " ".join(row["notes"])
+
+
+def test_health_is_that_of_the_last_check_of_an_automatic_repair(kube):
+    namespace = add_namespace(kube, "healed")
+    add_cluster(namespace, "db")
+    later = datetime.now(UTC) + timedelta(seconds=5)
+    namespace.create("workflows", finished_run("check-cluster", {"clusters": "db=critical"}))
+    namespace.create("workflows", finished_run("auto-repair", {"health": "warning"}, cluster="db", at=later))
+    row = rows("-n", "healed")["healed", "db"]
+    assert row["health"]["status"] == "warning" and "tiphys submit check-cluster" in row["notes"][0]

@@ -20,6 +20,7 @@ from pathlib import Path
 import boto3
 import pytest
 import yaml
+from click.shell_completion import ShellComplete
 
 from steps.drills.faults.registry import FAULTS
 from tests.help import PROJECT
@@ -36,6 +37,7 @@ from tests.help.local.gateway import (
 )
 from tests.help.local.platform import free_network, running
 from tests.help.tiphys.runs_cli import ENDED, call, node, put_run
+from tiphys.cli import cli
 from tiphys.local.process.settings import Settings
 from tiphys.local.s3.credentials import load_or_make
 from tiphys.local.s3.state import wait_until_ready
@@ -133,7 +135,7 @@ def test_templates_command_lists_templates_and_their_parameters(platform: Settin
 
 def test_template_name_used_as_a_command_suggests_submit(platform: Settings) -> None:
     assert (
-        "restore is a template, not a command. Run it with `tiphys submit restore -p ...`"
+        "restore is a runbook, not a command. Run it with `tiphys submit restore -p ...`"
         in call(platform, "restore").stderr
     )
     assert "did you mean backups?" in call(platform, "backps").stderr
@@ -171,8 +173,8 @@ def test_cron_workflow_can_be_submitted_immediately(platform: Settings) -> None:
         age = "7" if len(args) > 1 else "5"
         assert result["spec"] == {**spec, "arguments": {"parameters": [{"name": "age", "value": age}]}}
     assert "has no parameter 'agee'" in call(platform, "submit", "sweep", "-p", "agee=7").stderr
-    assert "expected the name of a template, or cronwf/NAME" in call(platform, "submit", "x/sweep").stderr
-    assert "has no template sweeep" in call(platform, "submit", "sweeep").stderr
+    assert "expected the name of a runbook, or cronwf/NAME" in call(platform, "submit", "x/sweep").stderr
+    assert "has no runbook sweeep" in call(platform, "submit", "sweeep").stderr
 
 
 def test_dry_run_help_says_that_it_only_validates_parameters(platform: Settings) -> None:
@@ -192,14 +194,14 @@ def test_internal_template_is_not_listed(platform: Settings) -> None:
         },
     )
     done = call(platform, "templates", "nope")
-    assert "has no template nope; it has:" in done.stderr and "failover-drill" in done.stderr
+    assert "has no runbook nope; it has:" in done.stderr and "failover-drill" in done.stderr
     assert "start-nothing" not in done.stderr and "start-nothing" not in call(platform, "templates").stdout
 
 
 def test_submit_and_trigger_require_a_template(platform: Settings) -> None:
     for command in ("submit", "trigger"):
         done = call(platform, command)
-        assert done.returncode == 1 and "`tiphys templates`" in done.stderr and "failover-drill" in done.stderr
+        assert done.returncode == 1 and "`tiphys runbooks`" in done.stderr and "failover-drill" in done.stderr
 
 
 def test_dry_run_creates_no_workflow(platform: Settings) -> None:
@@ -263,7 +265,8 @@ def test_wait_shows_each_change_and_the_outputs(platform: Settings) -> None:
     assert done.stdout.splitlines() == ["verdict      PASS", "lost-writes  0"]
     ended = f"{datetime.fromisoformat(ENDED).astimezone():%H:%M:%S}"
     assert f"{ended} measure Succeeded after 1m05s" in done.stderr and "group" not in done.stderr
-    order = [line.split()[1] for line in done.stderr.splitlines()]
+    assert [line.split()[1] for line in done.stderr.splitlines()] == ["measure", "good"]
+    order = [line.split()[1] for line in call(platform, "wait", "good", "--verbose").stderr.splitlines()]
     assert order == ["measure", "drill", "good"], "a parent must be reported after its steps"
     whole = json.loads(call(platform, "wait", "good", "-o", "json").stdout)
     assert whole["status"]["outputs"] == outputs
@@ -290,6 +293,7 @@ def test_wait_for_a_failed_run_exits_with_1_and_prints_the_reason(platform: Sett
 def test_wait_follows_a_run_to_its_end(platform: Settings) -> None:
     put_run(platform, "going", "Running", [node("going", "Steps", "Running"), node("one", "Pod", "Running", "going")])
     command = [sys.executable, "-m", "tiphys.cli", "--home", str(platform.home), "wait", "going", "--timeout", "60"]
+    command.append("--verbose")
     with subprocess.Popen(command, stderr=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         assert process.stderr is not None
         seen = [process.stderr.readline(), process.stderr.readline()]
@@ -328,7 +332,7 @@ def test_wait_fails_on_timeout_or_unknown_run(platform: Settings) -> None:
 def test_empty_or_path_like_name_is_rejected(platform: Settings, command: str) -> None:
     for name in ("", "a/../b"):
         done = call(platform, command, name)
-        expected = (f"{name!r} is not a valid ", f"{name!r}: expected the name of a template")
+        expected = (f"{name!r} is not a valid ", f"{name!r}: expected the name of a runbook")
         error = done.stderr.splitlines()[-1]
         assert done.returncode == 1 and error.startswith(tuple(f"Error: {each}" for each in expected))
     elsewhere = call(platform, command, "x", "-n", "../kube-system")
@@ -453,3 +457,24 @@ def test_report_is_downloaded_from_s3(platform: Settings) -> None:
 def test_sample_template_and_secret_have_the_expected_fields() -> None:
     assert template(DRILL)["spec"]["arguments"]["parameters"][0] == {"name": "cluster"}
     assert secret()["data"]["token"]
+
+
+def test_cluster_can_be_given_with_c(platform: Settings) -> None:
+    assert "cluster=demo" in call(platform, "submit", "test-drill", "-c", "demo", "--dry-run").stdout
+    assert "set twice" in call(platform, "submit", "test-drill", "-c", "demo", "-p", "cluster=other").stderr
+    assert "not installed in namespace default" in call(platform, "submit", "backup", "-n", "default").stderr
+    assert call(platform, "runbooks").stdout == call(platform, "templates").stdout != ""
+
+
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        (["test-d"], "test-drill"),
+        (["test-drill", "-p", "fa"], "fault="),
+        (["test-drill", "-p", "fault=cr"], "fault=crash"),
+    ],
+)
+def test_shell_completes_runbooks_parameters_and_choices(platform, monkeypatch, words, expected):
+    monkeypatch.setenv("KUBECONFIG", str(platform.home / "kubeconfig"))
+    completion = ShellComplete(cli, {}, "tiphys", "_TIPHYS_COMPLETE")
+    assert [each.value for each in completion.get_completions(["submit", *words[:-1]], words[-1])] == [expected]

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from steps.backups.catalog.retention import Candidate, RetentionRules, decide
 from steps.core.errors import BadParameters
-from steps.runbooks.prune_backups.retention import Candidate, RetentionRules, decide
 
 NOW = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)
 NONE = RetentionRules(0, 0, 0, 0)

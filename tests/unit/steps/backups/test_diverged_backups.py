@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 from steps.backups.catalog.listing import Catalog, parse_backup
 from steps.backups.catalog.manifest import Manifest
-from steps.runbooks.prune_backups.retention import Candidate, RetentionRules, decide
+from steps.backups.catalog.retention import Candidate, RetentionRules, decide
 
 NOW = datetime(2026, 12, 27, tzinfo=UTC)
 

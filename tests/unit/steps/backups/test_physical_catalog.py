@@ -5,11 +5,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from steps.backups.catalog.retention import Candidate, RetentionRules, decide
 from steps.backups.physical import protocol
 from steps.backups.physical.protocol import Kind, Locator, Stage, State, UnknownFormat
 from steps.core.errors import BadParameters
 from steps.orchestration.schedules.start import new_workflow, weekly_workflow
-from steps.runbooks.prune_backups.retention import Candidate, RetentionRules, decide
 from tiphys.doctor.check_backup_key import with_physical_backups
 
 NOW = datetime(2026, 12, 27, tzinfo=UTC)

@@ -22,4 +22,4 @@ def test_help_fits_80_columns_and_shows_no_escape_sequence(command: str) -> None
 
 
 def test_example_command_is_on_its_own_line() -> None:
-    assert "Example:\n    tiphys submit deploy-cluster -p cluster=demo --wait\n" in help_of("submit")
+    assert "Example:\n    tiphys submit deploy-cluster -c demo --wait\n" in help_of("submit")

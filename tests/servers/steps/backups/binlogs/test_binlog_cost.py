@@ -19,6 +19,7 @@ from steps.backups.binlogs.archive.layout import Archive, archives_of, is_piece_
 from steps.backups.binlogs.archive.prefetch import SMALL_BYTES, open_pieces
 from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
 from steps.backups.catalog.listing import find_backup, read_catalog
+from steps.backups.catalog.retention import RetentionRules
 from steps.backups.encryption import Key, Keyring
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3 import inventory
@@ -29,7 +30,6 @@ from steps.runbooks.archive_binlogs import bundler
 from steps.runbooks.archive_binlogs.bundler import Bundler, bundling
 from steps.runbooks.prune_backups.binlogs import prune_binlogs
 from steps.runbooks.prune_backups.removal import apply
-from steps.runbooks.prune_backups.retention import RetentionRules
 from steps.runbooks.prune_backups.step import make_plan
 from tests.help.s3.faults import ALWAYS, Fault, bucket_of
 from tests.help.s3.pieces import GeneratedArchive

@@ -1,0 +1,133 @@
+"""Finds the reasons why a cluster's scheduled runs would not start."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+import click
+
+from steps.backups.catalog.retention import RuleSource
+from steps.backups.status.max_age import BACKUP_SCHEDULE
+from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden
+from steps.clients.kube.kubectl import kubectl
+from steps.clients.kube.pods import name_of
+from steps.cluster.client import Kube
+from steps.cluster.health.finding import WARNING, Finding, unknown
+from steps.cluster.policy.backup_schedule import schedule_of
+from steps.cluster.policy.declaration import DOMAIN, JOIN_GUARD
+from steps.cluster.policy.declared import CONFIG_MAP
+from steps.cluster.resource import Cluster
+from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL, GAME_DAY_LABEL
+from steps.core.advice import manual
+from steps.core.errors import BadParameters
+from steps.core.parameters import describe
+from steps.core.registry import steps_of
+from steps.core.report.text import sentence
+from steps.orchestration.schedules import start
+from steps.orchestration.schedules.idle import SCHEDULE
+
+CHECK = "schedules"
+REAP = "reap"
+BACKUP_ANNOTATION = DOMAIN + start.BACKUP
+
+_SCHEDULES = {
+    REAP: ((), "interrupted runs are not rolled back, and backups with their own schedule do not start"),
+    "check-all-clusters": ((), "the hourly check does not run"),
+    BACKUP_SCHEDULE: ((BACKUPS_LABEL,), "nightly and weekly backups do not start"),
+    "weekly-verify-backup": ((BACKUPS_LABEL,), "backups are not verified"),
+    "daily-prune-backups": ((BACKUPS_LABEL,), "expired backups are not removed"),
+    SCHEDULE: ((BINLOGS_LABEL, JOIN_GUARD), "binlog archivers and join guards are not started"),
+    "weekly-compare-members": ((start.COMPARE_LABEL,), "the members are not compared"),
+    "weekly-game-day": ((GAME_DAY_LABEL,), "game days start only if the calendar EventSource is installed"),
+}
+"""For each CronWorkflow, the labels with which a cluster opts in, if any, and what happens while it does not run."""
+
+_TEMPLATES = {DOMAIN + name: name for name in start.FIXED_PARAMETERS if name != start.GUARD}
+_TEMPLATES[start.WEEKLY_BACKUP] = start.BACKUP
+_ERROR_CONDITIONS = ("SubmissionError", "SpecError")
+"""The conditions of a CronWorkflow whose runs Argo cannot create (``cron_workflow_types.go``)."""
+
+
+@dataclass(frozen=True)
+class StoppedSchedule:
+    """A CronWorkflow that starts no runs. `command` resumes it, or shows the cause."""
+
+    name: str
+    seen: str
+    effect: str
+    command: str
+
+
+def stopped_schedules(schedules: Sequence[Object], cluster: Cluster | None = None) -> Iterator[StoppedSchedule]:
+    """Yield the CronWorkflows of Tiphys that start no runs. With a `cluster`, omit those that it does not need."""
+    for schedule in schedules:
+        if (name := name_of(schedule)) not in _SCHEDULES:
+            continue
+        labels, effect = _SCHEDULES[name]
+        if cluster and labels and not any(cluster.labels.get(label) == "on" for label in labels):
+            continue
+        target = f"cronworkflow {name} -n {schedule['metadata']['namespace']}"
+        conditions = (schedule.get("status") or {}).get("conditions") or []
+        errors = [each for each in conditions if each["type"] in _ERROR_CONDITIONS and each.get("status") == "True"]
+        if schedule["spec"].get("suspend"):
+            resume = kubectl(f"""patch {target} --type merge -p '{{"spec":{{"suspend":false}}}}'""")
+            yield StoppedSchedule(name, f"the CronWorkflow {name} is suspended", effect, resume)
+        elif errors:
+            seen = f"the CronWorkflow {name} could not create its run: {errors[0].get('message', '').rstrip('.')}"
+            yield StoppedSchedule(name, seen, effect, f"kubectl get {target} -o yaml")
+
+
+def parameter_problems(cluster: Cluster, find_template: Callable[[str], Object | None]) -> dict[str, str]:
+    """Return what is wrong with the parameters in a cluster's annotations, by annotation."""
+    problems = {}
+    for key, name in _TEMPLATES.items():
+        text = cluster.annotations.get(key, "").strip()
+        try:
+            if text and name == start.PRUNE:
+                RuleSource(text, "").rules()
+            elif text and (template := find_template(name)):
+                _check_values(key, name, start.read_parameters(template, cluster, key))
+        except BadParameters as error:
+            problems[key] = str(error).removesuffix(" Nothing was removed.").rstrip(".")
+    return problems
+
+
+def _check_values(key: str, runbook: str, values: Mapping[str, str]) -> None:
+    if key == start.WEEKLY_BACKUP:
+        start.weekdays_of(values)
+    for step in steps_of(runbook):
+        for option in step.params:
+            if isinstance(option, click.Option) and (value := values.get(name := describe(option).name)):
+                try:
+                    option.type_cast_value(click.Context(step), value)
+                except click.BadParameter as error:
+                    raise BadParameters(f"its annotation {key} has an invalid {name}: {error.message}") from error
+
+
+def judge_schedules(cluster: Cluster, schedules: Sequence[Object], problems: Mapping[str, str]) -> list[Finding]:
+    """Return the findings for a cluster, to which its declaration has been applied, and its `parameter_problems`."""
+    findings = []
+    for each in stopped_schedules(schedules, cluster):
+        if each.name == BACKUP_SCHEDULE and schedule_of(cluster) and start.WEEKLY_BACKUP not in cluster.annotations:
+            continue
+        advice = manual(f"Run:\n{each.command}", sentence(f"{each.seen}, so {each.effect}"))
+        findings.append(Finding(CHECK, WARNING, each.seen, each.effect, each.command, [advice]))
+    for key, problem in problems.items():
+        effect = f"the scheduled runs of {_TEMPLATES[key]} fail or do not start"
+        edit = shlex.join(["kubectl", "edit", "innodbcluster", cluster.name, "-n", cluster.namespace])
+        action = f"Correct it in ConfigMap {CONFIG_MAP} if it is declared there, or else with:\n{edit}"
+        advice = manual(action, f"{cluster.name}: {problem}. {sentence(effect)}")
+        findings.append(Finding(CHECK, WARNING, problem, effect, f"correct the annotation {key}", [advice]))
+    return findings
+
+
+def check_schedules(kube: Kube, cluster: Cluster) -> list[Finding]:
+    """Read what :func:`judge_schedules` needs, and return its findings."""
+    try:
+        problems = parameter_problems(cluster, lambda template: kube.find("workflowtemplates", template))
+        return judge_schedules(cluster, kube.all("cronworkflows"), problems)
+    except Forbidden as error:
+        return [unknown(CHECK, str(error), "apply the Tiphys roles again")]

@@ -1,0 +1,49 @@
+"""Shell completion of runbooks, parameters and clusters. Nothing is offered if the cluster cannot be read."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+import click
+
+from tiphys.clients.cluster import Cluster, address, is_internal
+from tiphys.errors import ToolError
+
+Completion = Callable[[click.Context, click.Parameter, str], list[str]]
+
+
+def _completion(candidates: Callable[[Cluster, click.Context, str], Iterable[str]]) -> Completion:
+    def complete(context: click.Context, _: click.Parameter, typed: str) -> list[str]:
+        try:
+            cluster = Cluster(address(context.params.get("kubeconfig"), context.params.get("namespace")))
+            return sorted(each for each in candidates(cluster, context, typed) if each.startswith(typed))
+        except ToolError:
+            return []
+
+    return complete
+
+
+def _runbooks(cluster: Cluster, *_: object) -> list[str]:
+    return [each["metadata"]["name"] for each in cluster.list("workflowtemplates") if not is_internal(each)]
+
+
+def _clusters(cluster: Cluster, *_: object) -> list[str]:
+    return [each["metadata"]["name"] for each in cluster.list("innodbclusters")]
+
+
+def _parameters(cluster: Cluster, context: click.Context, typed: str) -> list[str]:
+    from tiphys.runs.rules import rules_by_parameter
+
+    # Click has not assigned the arguments yet if the command line ends with an option that lacks its value.
+    runbook = context.params.get("template") or next(iter(context.args), "")
+    rules = rules_by_parameter(cluster.template(runbook))
+    name, equals, _ = typed.partition("=")
+    if not equals:
+        return [f"{each}=" for each in rules]
+    values = _clusters(cluster) if name in ("cluster", "from-cluster") else rules[name].enum if name in rules else ()
+    return [f"{name}={value}" for value in values if value]
+
+
+runbooks = _completion(_runbooks)
+clusters = _completion(_clusters)
+parameters = _completion(_parameters)
