@@ -27,19 +27,26 @@ It is DDL, so an applier commits all earlier transactions before it starts this 
 server that has just left the group cannot log it.
 """
 
+EVENT = Name("sys", "tiphys_join_guard")
+"""The guard's scheduled event on each member. No dump includes its schema."""
+OTHER_EVENTS = f"(event_schema, event_name) <> ('{EVENT.schema}', '{EVENT.table}')"
+"""A condition that leaves that event out of ``information_schema.events``."""
+
 LAST_CERTIFIED_SQL = (
     "SELECT MAX(last_conflict_free_transaction) FROM performance_schema.replication_group_member_stats"
     " WHERE member_id = @@server_uuid"
 )
-_PRIMARY_SQL = (
-    "SELECT @@global.gtid_executed, @@global.group_replication_group_name, @@global.super_read_only,"
-    " GROUP_CONCAT(IF(member_state = 'RECOVERING', member_id, NULL))"
-    " FROM performance_schema.replication_group_members"
+AS_PRIMARY = (
+    "FROM performance_schema.replication_group_members"
     " HAVING SUM(member_id = @@server_uuid AND member_state = 'ONLINE' AND member_role = 'PRIMARY')"
     " AND 2 * SUM(member_state <> 'UNREACHABLE') > COUNT(*)"
 )
-"""Returns a row only on a primary that has a quorum."""
-_BACKUP_SQL = (
+"""The end of a query that returns a row only on a primary that has a quorum."""
+_PRIMARY_SQL = (
+    "SELECT @@global.gtid_executed, @@global.group_replication_group_name, @@global.super_read_only,"
+    f" GROUP_CONCAT(IF(member_state = 'RECOVERING', member_id, NULL)) {AS_PRIMARY}"
+)
+BACKUP_LOCK_SQL = (
     "SELECT 1 FROM performance_schema.metadata_locks"
     " WHERE object_type = 'BACKUP LOCK' AND lock_type = 'SHARED' AND lock_status = 'GRANTED'"
 )
@@ -116,7 +123,7 @@ class _Guard:
                 # The guard is too late for this member, which would apply the guard's own transaction twice.
                 last = query(connection, LAST_CERTIFIED_SQL)[0][0]
                 covered = tagged if last and not _tagged(last, group) else covered
-            elif not read_only and not query(connection, _BACKUP_SQL):
+            elif not read_only and not query(connection, BACKUP_LOCK_SQL):
                 query(connection, STATEMENT)
                 covered = tagged
             self.stopped.wait(POLL_SECONDS)

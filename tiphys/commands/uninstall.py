@@ -58,6 +58,8 @@ def uninstall(
     if dry_run:
         for item in [*removal.objects, *([removal.namespace] if removal.namespace and removal.takes_namespace else [])]:
             click.echo(f"would be removed: {display_name(item)}")
+        for cluster in removal.guarded:
+            click.echo(f"would be removed: the join guard's event in the members of {cluster}")
     for item in removal.kept:
         click.echo(f"kept on request: {display_name(item)}")
     for name in removal.others:

@@ -13,10 +13,11 @@ from steps.core.report.text import join_names
 from tiphys.clients.objects import Kube, UnknownKind, display_name
 from tiphys.errors import Forbidden, NotFound, ToolError
 from tiphys.install import applyset, existing, node_permissions, order, ownership
+from tiphys.install.join_guards import guarded_clusters, remove_guard_events
 from tiphys.install.plan import THREADS, members
 
 Report = Callable[[str, str], None]
-"""Progress callback that receives an action (`removed` or `waiting`) and an object name."""
+"""Progress callback that receives an action (`removed`, `waiting` or `warning`) and an object name or text."""
 
 JOURNAL_CONFIGMAP = "tiphys-drills"
 """ConfigMap where drills record the changes that they have not undone yet."""
@@ -55,6 +56,7 @@ class Removal:
         namespace: The Namespace if the install created it, or None.
         others: Other objects in the namespace, as ``Kind/name``. The namespace is kept if there are any.
         notes: Messages for the user about anything else that is kept.
+        guarded: The clusters from whose members the join guard's event is dropped first.
     """
 
     objects: list[Object]
@@ -62,6 +64,7 @@ class Removal:
     namespace: Object | None
     others: list[str]
     notes: tuple[str, ...] = ()
+    guarded: tuple[str, ...] = ()
 
     @property
     def takes_namespace(self) -> bool:
@@ -106,7 +109,7 @@ def plan_removal(kube: Kube, *, keep_secrets: bool) -> Removal:
     to_delete = [*sorted(to_delete, key=order.sort_key, reverse=True), parent]
     own_names = {display_name(item) for item in to_delete}
     others = [item for item in all_objects(kube) if item not in own_names]
-    return Removal(to_delete, kept, namespace, others, tuple(notes))
+    return Removal(to_delete, kept, namespace, others, tuple(notes), tuple(guarded_clusters(kube.cluster)))
 
 
 def all_objects(kube: Kube) -> list[str]:
@@ -196,6 +199,10 @@ def _archives_binlogs(run: Object) -> bool:
     return _template(run) in ("archive-binlogs", "guard-joins") or schedule == "schedule-binlogs"
 
 
+def _starts_guards(item: Object) -> bool:
+    return item["kind"] == "Workflow" or display_name(item) == "CronWorkflow/schedule-binlogs"
+
+
 def execute(kube: Kube, removal: Removal, *, seconds: float, report: Report) -> list[str]:
     """Delete the objects, and return the objects that remain in the namespace as ``Kind/name``.
 
@@ -204,8 +211,15 @@ def execute(kube: Kube, removal: Removal, *, seconds: float, report: Report) -> 
     Raises:
         ToolError: Some objects still exist after `seconds`.
     """
+    starters = [item for item in removal.objects if _starts_guards(item)] if removal.guarded else []
+    if removal.guarded:
+        # A running guard would create its events again.
+        delete_objects(kube, starters, polling.now() + seconds, report)
+        report("waiting", f"for the removal of the join guard from {join_names(removal.guarded, SHOWN)}")
+        for note in remove_guard_events(kube.cluster, list(removal.guarded), seconds):
+            report("warning", note)
     deadline = polling.now() + seconds
-    delete_objects(kube, removal.objects[:-1], deadline, report)
+    delete_objects(kube, [item for item in removal.objects[:-1] if item not in starters], deadline, report)
     _remove(kube, removal.objects[-1:], deadline, report)
     # List the namespace's objects again, because the deletions also removed dependents such as volume claims.
     others = all_objects(kube)

@@ -68,6 +68,13 @@ spec:
       - name: timeout-seconds
         description: Seconds to wait until all members are ONLINE and all Routers are ready.
         value: "600"
+      - name: join-guard
+        description: Whether members that rejoin are protected from a MySQL bug that makes them diverge. With keep, an existing cluster keeps its setting, and a new cluster is guarded.
+        enum:
+          - "on"
+          - "off"
+          - keep
+        value: keep
   artifactGC:
     strategy: Never
   entrypoint: deploy-cluster-gate
@@ -136,6 +143,7 @@ spec:
           - "--backups={{inputs.parameters.backups}}"
           - "--binlogs={{inputs.parameters.binlogs}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
+          - "--join-guard={{inputs.parameters.join-guard}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -196,6 +204,7 @@ spec:
           - name: backups
           - name: binlogs
           - name: timeout-seconds
+          - name: join-guard
           - name: can-ask
             value: "false"
       outputs:
@@ -437,6 +446,8 @@ spec:
                   value: '{{workflow.parameters.binlogs}}'
                 - name: timeout-seconds
                   value: '{{workflow.parameters.timeout-seconds}}'
+                - name: join-guard
+                  value: '{{workflow.parameters.join-guard}}'
                 - name: can-ask
                   value: "true"
             template: deploy-cluster-gate-deploy-cluster-run
@@ -469,6 +480,7 @@ spec:
           - name: backups
           - name: binlogs
           - name: timeout-seconds
+          - name: join-guard
           - name: can-ask
       outputs:
         parameters:
@@ -509,6 +521,8 @@ spec:
                   value: '{{inputs.parameters.binlogs}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
+                - name: join-guard
+                  value: '{{inputs.parameters.join-guard}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster-gate-deploy-cluster-run-slot
@@ -529,6 +543,7 @@ spec:
           - name: backups
           - name: binlogs
           - name: timeout-seconds
+          - name: join-guard
           - name: can-ask
       outputs:
         parameters:
@@ -567,6 +582,8 @@ spec:
                   value: '{{inputs.parameters.binlogs}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
+                - name: join-guard
+                  value: '{{inputs.parameters.join-guard}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster
@@ -587,6 +604,7 @@ spec:
           - name: backups
           - name: binlogs
           - name: timeout-seconds
+          - name: join-guard
           - name: can-ask
       outputs:
         parameters:
@@ -625,6 +643,8 @@ spec:
                   value: '{{inputs.parameters.binlogs}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
+                - name: join-guard
+                  value: '{{inputs.parameters.join-guard}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster-gate-deploy-cluster-run-lock

@@ -18,6 +18,12 @@ spec:
     parameters:
       - name: cluster
         description: Name of the InnoDBCluster.
+      - name: remove
+        description: Only drop the guard's event from every member, and end.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
   artifactGC:
     strategy: Never
   entrypoint: guard-joins
@@ -75,6 +81,7 @@ spec:
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
+          - "--remove={{inputs.parameters.remove}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -113,6 +120,7 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: remove
       outputs:
         parameters:
           - name: summary

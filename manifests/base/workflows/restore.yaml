@@ -136,6 +136,13 @@ spec:
       - name: timeout-seconds
         description: 'New cluster: seconds to wait until all members are ONLINE and all Routers are ready.'
         value: "600"
+      - name: join-guard
+        description: 'New cluster: whether members that rejoin are protected from a MySQL bug that makes them diverge. With keep, an existing cluster keeps its setting, and a new cluster is guarded.'
+        enum:
+          - "on"
+          - "off"
+          - keep
+        value: keep
       - name: clone
         description: 'New cluster: load one server and clone the others from it. With `auto`, this is done for a dump with at least 1 GiB of rows or with very wide tables, or for a long replay. Otherwise, all servers receive the backup at the same time.'
         enum:
@@ -991,6 +998,7 @@ spec:
           - "--backups={{inputs.parameters.backups}}"
           - "--binlogs={{inputs.parameters.binlogs}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
+          - "--join-guard={{inputs.parameters.join-guard}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1053,6 +1061,7 @@ spec:
           - name: backups
           - name: binlogs
           - name: timeout-seconds
+          - name: join-guard
           - name: request
             value: ''
           - name: can-ask
@@ -1867,6 +1876,8 @@ spec:
                   value: '{{workflow.parameters.binlogs}}'
                 - name: timeout-seconds
                   value: '{{workflow.parameters.timeout-seconds}}'
+                - name: join-guard
+                  value: '{{workflow.parameters.join-guard}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: deploy-cluster

@@ -10,6 +10,7 @@ from typing import Any
 from steps.backups.dump_format.columns import COLUMN_PARTS, Column, as_text, parse_columns, primary_key_of
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.name_pattern import NamePattern, quote_if_needed, suggestion
+from steps.cluster.join_guard import OTHER_EVENTS
 from steps.cluster.operator.accounts import FIXED_NAMES, is_internal
 from steps.cluster.operator.names import METADATA
 from steps.cluster.restores.scope import ExistingObjects
@@ -295,5 +296,6 @@ def read_accounts(connection: Connection, selection: Selection) -> list[tuple[st
 
 def read_enabled_events(connection: Connection) -> frozenset[tuple[str, str]]:
     """Return the enabled events on a server as (schema, name)."""
-    rows = query(connection, "SELECT event_schema, event_name FROM information_schema.events WHERE status = 'ENABLED'")
+    enabled = f"FROM information_schema.events WHERE status = 'ENABLED' AND {OTHER_EVENTS}"
+    rows = query(connection, f"SELECT event_schema, event_name {enabled}")
     return frozenset((str(schema), str(name)) for schema, name in rows)

@@ -16,6 +16,7 @@ from steps.backups.loading.read_only import writable
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, unquoted
 from steps.cluster.events.status import DISABLED, Event, set_status
+from steps.cluster.join_guard import OTHER_EVENTS
 from steps.cluster.restores.recovery import RecoveryState
 from steps.core.log import log
 
@@ -23,9 +24,9 @@ _QUOTED = r"""`[^`]*`|"[^"]*"|'[^']*'"""
 _STATUS = re.compile(rf"""((?:/\*!\d+ )?CREATE (?:{_QUOTED}|[^`"'])*? ON COMPLETION (?:NOT )?PRESERVE )(\w+)""")
 """Matches SHOW CREATE EVENT output up to the event's status, which precedes the comment and the body."""
 _NAMES = re.compile(QUOTED_NAME)
-_EVENTS = """
+_EVENTS = f"""
 SELECT event_schema, event_name, status, definer, character_set_client, collation_connection
-FROM information_schema.events ORDER BY 1, 2
+FROM information_schema.events WHERE {OTHER_EVENTS} ORDER BY 1, 2
 """
 WHY = "keep-events-disabled is set"
 

@@ -19,15 +19,16 @@ from steps.clients.mysql.connection import (
     quoted,
     session,
 )
+from steps.cluster.join_guard import OTHER_EVENTS
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import Temporary
 
 ENABLED, DISABLED = "ENABLED", "DISABLED"
 
-_EVENTS = """
+_EVENTS = f"""
 SELECT event_schema, event_name, status, definer, character_set_client, collation_connection,
   UNIX_TIMESTAMP(last_altered), COALESCE(CONVERT_TZ(execute_at, time_zone, '+00:00') <= UTC_TIMESTAMP(), 0)
-FROM information_schema.events ORDER BY 1, 2
+FROM information_schema.events WHERE {OTHER_EVENTS} ORDER BY 1, 2
 """
 _HAS_SOURCE = """
 SELECT 1 FROM performance_schema.replication_connection_configuration

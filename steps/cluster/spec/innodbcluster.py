@@ -11,6 +11,7 @@ from steps.clients.kube.api import Object
 from steps.clients.mysql.option_file import canonical_text
 from steps.cluster.client import CLUSTER_LABEL
 from steps.cluster.config.settings_text import EXAMPLE, parse_settings
+from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.resource import API_VERSION, KIND, Cluster
 from steps.core.errors import BadParameters
 from steps.core.parameters import Text
@@ -56,6 +57,7 @@ class ClusterRequest:
         drills: "allowed", "forbidden" or "keep".
         backups: "on", "off" or "keep".
         binlogs: "on", "off" or "keep".
+        join_guard: "on", "off" or "keep".
     """
 
     servers: int
@@ -67,6 +69,7 @@ class ClusterRequest:
     drills: str = KEEP
     backups: str = KEEP
     binlogs: str = KEEP
+    join_guard: str = KEEP
 
     @property
     def labels(self) -> dict[str, str]:
@@ -76,6 +79,7 @@ class ClusterRequest:
             DRILLS_LABEL: self.drills,
             BACKUPS_LABEL: self.backups,
             BINLOGS_LABEL: self.binlogs,
+            JOIN_GUARD: self.join_guard,
         }
         return {key: value for key, value in pairs.items() if value != KEEP}
 

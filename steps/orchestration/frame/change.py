@@ -16,6 +16,7 @@ from functools import cached_property
 from pkgutil import resolve_name
 from typing import Any, ClassVar, Generic, TypeVar
 
+from steps.backups.loading.stored_request import VARIABLE as RESTORE_VARIABLE
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
@@ -23,6 +24,7 @@ from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.events.handover import keeping_events
 from steps.cluster.join_guard import guarding_joins
+from steps.cluster.join_guard_event import update_guard_events
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
 from steps.cluster.locks.record import ClusterLock
@@ -334,8 +336,15 @@ class Change(ABC, Generic[Options, Outputs]):
                 raise
             self.verified = True
             self.conclude()
-            if self.declaration.joins_members and not self.declaration.cures:
-                warn_of_unsound_members(self.kube, self.cluster)
+            if self.declaration.joins_members:
+                self._check_joined_members()
+
+    def _check_joined_members(self) -> None:
+        if not self.declaration.cures:
+            warn_of_unsound_members(self.kube, self.cluster)
+        # A restore deploys its cluster first, and adds the guard's events when it has loaded the data.
+        if RESTORE_VARIABLE not in os.environ:
+            update_guard_events(self.kube, self.cluster)
 
     @contextmanager
     def _locked(self, plan: Plan) -> Iterator[None]:

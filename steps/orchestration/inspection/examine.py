@@ -14,6 +14,7 @@ from steps.cluster.health.accounts import check_accounts
 from steps.cluster.health.application_logins import check_logins
 from steps.cluster.health.declared import judge_declaration, suggest_protection
 from steps.cluster.health.finding import Finding, health
+from steps.cluster.health.join_guard import check_join_guard
 from steps.cluster.health.read_facts import REGISTRATION_SECONDS, read_facts_of_snapshot
 from steps.cluster.health.read_kube import read_config, read_placement
 from steps.cluster.health.read_servers import read_servers
@@ -97,6 +98,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         ],
         backup_volume=check_backup_volume(cluster),
         move=check_move(snapshot, credentials, timeout),
+        join_guard=check_join_guard(resource, snapshot.topology, credentials, timeout),
     )
 
 

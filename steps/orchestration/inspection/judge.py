@@ -50,6 +50,7 @@ class Inspection:
     diagnosis: Diagnosis = field(default_factory=Diagnosis)
     backup_volume: Sequence[Finding] = ()
     move: Sequence[Finding] = ()
+    join_guard: Sequence[Finding] = ()
 
 
 BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
@@ -104,6 +105,7 @@ DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
     "declaration": lambda inspection: list(inspection.declaration),
     "accounts": lambda inspection: list(inspection.accounts),
     "move": lambda inspection: list(inspection.move),
+    "join guard": lambda inspection: list(inspection.join_guard),
 }
 """The health checks that need all collected data (an `Inspection`), keyed by the subject that each one examines."""
 

@@ -17,6 +17,7 @@ from steps.cluster.cluster_set import cluster_set_of
 from steps.cluster.operator.accounts import revoke_foreign_access
 from steps.cluster.operator.old_volumes import OldVolumes, claim_of, describe_old_data, leftover_claims, unused_claims
 from steps.cluster.operator.rejection import rejection_error
+from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.resource import Cluster
 from steps.cluster.spec import gitops
@@ -96,6 +97,12 @@ class DeployOptions(TargetOptions):
         default=600,
         help="Seconds to wait until all members are ONLINE and all Routers are ready.",
     )
+    join_guard: str = option_field(
+        type=click.Choice(["on", "off", KEEP]),
+        default=KEEP,
+        help="Whether members that rejoin are protected from a MySQL bug that makes them diverge. With keep, an "
+        "existing cluster keeps its setting, and a new cluster is guarded.",
+    )
 
     def request(self) -> ClusterRequest:
         values = {each.name: getattr(self, each.name) for each in fields(ClusterRequest)}
@@ -129,8 +136,8 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs]):
     def plan(self) -> Plan:
         kube, cluster, servers = self.kube, self.cluster, self.options.servers
         self.started = now()
-        self.request = self.options.request()
         self.existing = kube.find_cluster(cluster)
+        self.request = _guarded_if_new(kube, cluster, self.existing, self.options.request())
         self.leftover = leftover_claims(kube, cluster, servers)
         unused = unused_claims(kube, cluster, servers)
         warnings = [even_count_warning(servers)]
@@ -239,14 +246,27 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
     difference = _allowed_difference(kube, existing, request)
     for note in difference.notes:
         log("difference-ignored", cluster=cluster, what=note)
-    creator = (existing.annotations).get(CREATED_BY_ANNOTATION)
-    is_new = bool(creator) and creator == os.environ.get("TIPHYS_WORKFLOW")
+    is_new = _is_created_by_this_run(existing)
     if not difference.patch:
         log("cluster-unchanged", cluster=cluster)
         return "created" if is_new else "unchanged"
     kube.patch_cluster(cluster, difference.patch, resource_version=existing.resource_version)
     log("cluster-changed", cluster=cluster, patch=difference.patch)
     return "created" if is_new else "changed"
+
+
+def _is_created_by_this_run(existing: Cluster) -> bool:
+    creator = existing.annotations.get(CREATED_BY_ANNOTATION)
+    return bool(creator) and creator == os.environ.get("TIPHYS_WORKFLOW")
+
+
+def _guarded_if_new(kube: Kube, cluster: str, existing: Cluster | None, request: ClusterRequest) -> ClusterRequest:
+    """Turn the join guard on for a new cluster, unless the request or the cluster's declaration decides it."""
+    is_new = existing is None or _is_created_by_this_run(existing)
+    if not is_new or request.join_guard != KEEP:
+        return request
+    is_decided = JOIN_GUARD in with_declared(kube, existing or Cluster(metadata={"name": cluster})).labels
+    return request if is_decided else replace(request, join_guard="on")
 
 
 def _valid_new_cluster(kube: Kube, cluster: str, request: ClusterRequest) -> Cluster:

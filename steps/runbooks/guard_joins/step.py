@@ -3,19 +3,29 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
+import click
+
 from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.join_guard import guarding_joins
+from steps.cluster.join_guard_event import reconcile_guard_events
+from steps.cluster.locks.record import read_annotation
 from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.policy.declared import may_be_on
-from steps.core.declare import parameter, step, target_options
-from steps.core.errors import Temporary
-from steps.core.polling import poll
+from steps.core.declare import option, parameter, step, target_options
+from steps.core.errors import StepError, Temporary
+from steps.core.log import log
+from steps.core.polling import now, poll
 from steps.core.termination import stop_on_sigterm
 
 LABEL_SECONDS = 5.0
+_EVENT_SECONDS = 30.0
+"""Interval between two checks of the members' events, once all members have one."""
+_REMOVE_SECONDS = 60.0
 
 
 @dataclass(frozen=True)
@@ -25,15 +35,47 @@ class GuardJoinsOutputs:
 
 @step("guard-joins")
 @target_options
-def guard_joins(namespace: str, cluster: str) -> GuardJoinsOutputs:
-    """Follow each tagged transaction with an untagged one, while the cluster has the label tiphys.dev/join-guard."""
+@option("--remove", type=click.BOOL, default=False, help="Only drop the guard's event from every member, and end.")
+def guard_joins(namespace: str, cluster: str, remove: bool = False) -> GuardJoinsOutputs:
+    """Follow each tagged transaction with an untagged one, while the cluster has the label tiphys.dev/join-guard.
+
+    The step also keeps a scheduled event on every member that does the same, and drops it when the label is removed.
+    """
     kube, terminated = client.connect(namespace), stop_on_sigterm()
+    if remove:
+        return _remove(kube, cluster)
     with guarding_joins(kube, cluster):
-        for _ in poll(math.inf, LABEL_SECONDS):
-            if terminated():
-                break
-            with suppress(Temporary):
-                resource = kube.find_cluster(cluster)
-                if resource is None or not may_be_on(kube, resource, JOIN_GUARD):
-                    return GuardJoinsOutputs(f"no cluster {cluster} has the label {JOIN_GUARD}=on")
+        return _guard(kube, cluster, terminated)
+
+
+def _guard(kube: Kube, cluster: str, terminated: Callable[[], str]) -> GuardJoinsOutputs:
+    ended = GuardJoinsOutputs(f"no cluster {cluster} has the label {JOIN_GUARD}=on")
+    next_check, reported = now(), list[str]()
+    for _ in poll(math.inf, LABEL_SECONDS):
+        if terminated():
+            break
+        with suppress(Temporary):
+            resource = kube.find_cluster(cluster)
+            if resource is None or resource.is_being_deleted:
+                return ended
+            is_on = may_be_on(kube, resource, JOIN_GUARD)
+            is_changing = read_annotation(resource) is not None  # That run may change the same server variables.
+            if is_changing or (is_on and now() < next_check):
+                continue
+            problems = reconcile_guard_events(kube, cluster)
+            if not problems and not is_on:
+                return ended
+            if not problems:
+                next_check = now() + _EVENT_SECONDS
+            elif problems != reported:
+                log("join-guard-event-postponed", cluster=cluster, why=" ".join(problems))
+            reported = problems
     raise Temporary("The join guard was stopped.")  # After an eviction, Argo's retry is faster than the schedule.
+
+
+def _remove(kube: Kube, cluster: str) -> GuardJoinsOutputs:
+    kube.cluster(cluster)  # Raises an error if the cluster does not exist.
+    for _ in poll(_REMOVE_SECONDS, LABEL_SECONDS):
+        if not (problems := reconcile_guard_events(kube, cluster, remove=True)):
+            return GuardJoinsOutputs(f"No member of {cluster} has the join guard's event any more.")
+    raise StepError(f"Some members of {cluster} may still have the join guard's event. {' '.join(problems)}")

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 from steps.backups.scratch import cluster as scratch_cluster
 from steps.clients.kube import cordon
@@ -24,9 +24,12 @@ from steps.cluster import client
 from steps.cluster import ledger as ledger_table
 from steps.cluster.client import Kube
 from steps.cluster.group_mode import revert
+from steps.cluster.join_guard_event import update_guard_events
 from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.cluster_lock import ClusterLock, is_stale
 from steps.cluster.migration.record import last_move
+from steps.cluster.policy.declaration import JOIN_GUARD
+from steps.cluster.policy.declared import may_be_on
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
 from steps.cluster.work_tables import remove_leftovers
@@ -36,6 +39,7 @@ from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
 from steps.core.runbook import Declaration, lock_owner
+from steps.core.timestamps import parse_time
 from steps.drills import stop_drills
 from steps.drills.faults import partition
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
@@ -51,6 +55,8 @@ SCRATCH_TIMEOUT = 60.0
 
 A stuck deletion must not delay the other cleanups. The next run of reap retries it.
 """
+
+_NEW_CLUSTER = timedelta(hours=1)
 
 MAX_DEAD_LETTERS = 500
 """Maximum number of dead letters (records of events that started no run) to keep. The oldest are deleted first."""
@@ -81,6 +87,16 @@ def reap(namespace: str) -> ReapOutputs:
         return _clean_up(kube, share_runs)
 
 
+def _remove_declined_guards(kube: Kube, clusters: list[Cluster], now: datetime) -> None:
+    """Drop the guard's events from new clusters whose label was removed before a `guard-joins` run could see it."""
+    for cluster in clusters:
+        created = parse_time(cluster["metadata"].get("creationTimestamp"))
+        is_new = created is not None and now - created < _NEW_CLUSTER
+        is_idle = cluster.is_initialized and cluster_lock.read_annotation(cluster) is None
+        if is_new and is_idle and not may_be_on(kube, cluster, JOIN_GUARD):
+            update_guard_events(kube, cluster.name)
+
+
 def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOutputs:
     deadline = polling.now() + rollback.PRIMARY_TIMEOUT
     # List the clusters before the workflows, so that a run that has just locked a cluster is in the workflow list.
@@ -109,6 +125,8 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
         for cluster in select_clusters(kube, BACKUPS_LABEL)[0]:
             with errors.collect(cluster=cluster.name, what="scheduled backup"):
                 start_due_backup(kube, cluster, runs, now)
+    with errors.collect(what="join guards that were declined"):
+        _remove_declined_guards(kube, clusters, now)
     # Stop drills that are still running after their game day has ended. Each drill rolls back its own changes.
     for run in stop_drills.orphans(runs):
         with errors.collect(run=run, what="orphaned drill of a game day"):

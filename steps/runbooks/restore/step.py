@@ -33,6 +33,7 @@ from steps.backups.loading.unlogged import IsAlone, never_alone
 from steps.backups.physical.seeding.choice import FINISHED_ANNOTATION, unfinished_backup
 from steps.backups.recovery.run import begun_backup, recover
 from steps.cluster.client import CLUSTERS
+from steps.cluster.join_guard_event import update_guard_events
 from steps.cluster.migration.record import require_no_move
 from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST, SCRATCH_LABEL
 from steps.core.declare import option_field, step
@@ -169,6 +170,8 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             self.kube.annotate(CLUSTERS, self.cluster, {ANNOTATION: None})
         if self.resource and SCRATCH_LABEL in self.resource.labels:
             return outputs
+        if self.create:
+            update_guard_events(self.kube, self.cluster)
         return conclude(self.kube, self.cluster, self.primary(), outputs, is_new=self.create)
 
     def _load(self, is_alone: IsAlone) -> RestoreOutputs:

@@ -64,6 +64,8 @@ def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:
     live = live_runs(kube) if resources or guarded else []
     for resource in guarded:
         runs = ClusterRuns(kube, resource, live, now)
+        if runs.being_restored:
+            continue  # The restore guards its own joins, and the guard must not change a server during a replay.
         with _collecting(problems, runs.name):
             runs.ensure_guard(kube.get("workflowtemplates", GUARD))
         guards += runs.started

@@ -1,13 +1,16 @@
-"""Runs a join guard for each cluster of a platform, as the label that the production checklist recommends would.
+"""Does the work of `guard-joins` for each cluster of a platform, because scenarios postpone its schedule.
 
-Scenarios restart members outside runbooks, and postpone the schedule that starts guards. Without a guard, they would
-meet MySQL's bug at random. A test that wants no such guard sets the label, to any value.
+Scenarios restart members outside runbooks. Without a guard, they would meet MySQL's bug at random. A cluster with the
+label `on` relies on the guard's events alone, and one without the label gets a thread.
 """
 
 import threading
 from contextlib import ExitStack, contextmanager, suppress
 
+from steps.backups.loading.stored_request import ANNOTATION as RESTORE_ANNOTATION
 from steps.cluster.join_guard import guarding_joins
+from steps.cluster.join_guard_event import reconcile_guard_events
+from steps.cluster.locks.record import read_annotation
 from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.core.errors import StepError
 
@@ -24,10 +27,14 @@ def guarding_all_clusters(kube):
             guards[name].enter_context(guarding_joins(kube, name))
 
     def run():
-        while not stopped.wait(2):
+        while not stopped.wait(5):
             with suppress(StepError):
                 groups = [each for each in kube.clusters() if each.server_count > 1 and each.is_initialized]
                 keep_only({each.name for each in groups if JOIN_GUARD not in each.labels})
+                for each in groups:
+                    is_idle = read_annotation(each) is None and RESTORE_ANNOTATION not in each.annotations
+                    if each.labels.get(JOIN_GUARD) == "on" and is_idle:
+                        reconcile_guard_events(kube, each.name)
         keep_only(set())
 
     thread = threading.Thread(target=run, daemon=True)

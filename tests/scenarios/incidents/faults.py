@@ -9,6 +9,7 @@ from contextlib import suppress
 from steps.backups.physical.seeding import recipient
 from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
 from steps.cluster.credentials import root_credentials
+from steps.cluster.join_guard_event import reconcile_guard_events
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.policy.declaration import JOIN_GUARD
@@ -127,9 +128,12 @@ def shifted_member(site):
         return len({site.sql(pod, "SELECT @@gtid_executed")[0] for pod in site.pods}) > 1
 
     site.kube.label("innodbclusters", site.name, {JOIN_GUARD: "off"})
-    site.stack.callback(site.kube.label, "innodbclusters", site.name, {JOIN_GUARD: None})
-    site.pause_operator()
-    assert any(is_shifted() for _ in range(6))
+    try:
+        assert not reconcile_guard_events(site.kube, site.name)
+        site.pause_operator()
+        assert any(is_shifted() for _ in range(6))
+    finally:
+        site.kube.label("innodbclusters", site.name, {JOIN_GUARD: "on"})
     site.paused.close()
 
 

@@ -69,6 +69,13 @@ spec:
       - name: timeout-seconds
         description: Seconds to wait until all members are ONLINE and all Routers are ready.
         value: "600"
+      - name: join-guard
+        description: Whether members that rejoin are protected from a MySQL bug that makes them diverge. With keep, an existing cluster keeps its setting, and a new cluster is guarded.
+        enum:
+          - "on"
+          - "off"
+          - keep
+        value: keep
   artifactGC:
     strategy: Never
   entrypoint: deploy-cluster-gate
@@ -137,6 +144,7 @@ spec:
           - "--backups={{inputs.parameters.backups}}"
           - "--binlogs={{inputs.parameters.binlogs}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
+          - "--join-guard={{inputs.parameters.join-guard}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -197,6 +205,7 @@ spec:
           - name: backups
           - name: binlogs
           - name: timeout-seconds
+          - name: join-guard
           - name: can-ask
             value: "false"
       outputs:
@@ -438,6 +447,8 @@ spec:
                   value: '{{workflow.parameters.binlogs}}'
                 - name: timeout-seconds
                   value: '{{workflow.parameters.timeout-seconds}}'
+                - name: join-guard
+                  value: '{{workflow.parameters.join-guard}}'
                 - name: can-ask
                   value: "true"
             template: deploy-cluster-gate-deploy-cluster-run
@@ -470,6 +481,7 @@ spec:
           - name: backups
           - name: binlogs
           - name: timeout-seconds
+          - name: join-guard
           - name: can-ask
       outputs:
         parameters:
@@ -510,6 +522,8 @@ spec:
                   value: '{{inputs.parameters.binlogs}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
+                - name: join-guard
+                  value: '{{inputs.parameters.join-guard}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster-gate-deploy-cluster-run-slot
@@ -530,6 +544,7 @@ spec:
           - name: backups
           - name: binlogs
           - name: timeout-seconds
+          - name: join-guard
           - name: can-ask
       outputs:
         parameters:
@@ -568,6 +583,8 @@ spec:
                   value: '{{inputs.parameters.binlogs}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
+                - name: join-guard
+                  value: '{{inputs.parameters.join-guard}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster
@@ -588,6 +605,7 @@ spec:
           - name: backups
           - name: binlogs
           - name: timeout-seconds
+          - name: join-guard
           - name: can-ask
       outputs:
         parameters:
@@ -626,6 +644,8 @@ spec:
                   value: '{{inputs.parameters.binlogs}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
+                - name: join-guard
+                  value: '{{inputs.parameters.join-guard}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster-gate-deploy-cluster-run-lock

@@ -19,6 +19,12 @@ spec:
     parameters:
       - name: cluster
         description: Name of the InnoDBCluster.
+      - name: remove
+        description: Only drop the guard's event from every member, and end.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
   artifactGC:
     strategy: Never
   entrypoint: guard-joins
@@ -76,6 +82,7 @@ spec:
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
+          - "--remove={{inputs.parameters.remove}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -114,6 +121,7 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: remove
       outputs:
         parameters:
           - name: summary

@@ -8,10 +8,16 @@ from pathlib import Path
 
 import pytest
 
+from steps.backups.dumping.watchdog import read_waiters
 from steps.clients.mysql.connection import query, session
 from steps.cluster import join_guard
+from steps.cluster.events.status import read_group_events
+from steps.cluster.health.join_guard import check_join_guard
 from steps.cluster.join_guard import LAST_CERTIFIED_SQL, STATEMENT, guarding_joins
+from steps.cluster.join_guard_event import reconcile_guard_events
 from steps.cluster.locks.record import ClusterLock
+from steps.cluster.policy.declaration import JOIN_GUARD
+from steps.cluster.topology import read_topology
 from steps.core.declare import TargetOptions
 from steps.core.errors import StepError
 from steps.core.runbook import Declaration, Disruption, declarations
@@ -137,9 +143,87 @@ def reproduce(group):
     return executed(group[1]) - executed(group[0])
 
 
+@contextmanager
+def with_events(kube):
+    kube.label("innodbclusters", "demo", {JOIN_GUARD: "on"})
+    try:
+        assert reconcile_guard_events(kube, "demo") == []
+        yield
+    finally:
+        kube.label("innodbclusters", "demo", {JOIN_GUARD: None})
+        assert reconcile_guard_events(kube, "demo") == []
+
+
+def finding(kube):
+    (found,) = check_join_guard(kube.cluster("demo"), read_topology(kube, "demo"), ROOT, 5)
+    return found
+
+
+@pytest.mark.both_versions
+def test_event_guards_every_primary_without_a_step_and_leaves_no_trace(kube, group):
+    state = "SELECT @@super_read_only, @@event_scheduler, @@gtid_executed"
+    sql(group[0], WRITE)
+    catch_up(group)
+    before = [sql(server, state) for server in group]
+    with with_events(kube):
+        assert [sql(server, state) for server in group] == before
+        assert read_group_events(read_topology(kube, "demo"), ROOT).intended == {}
+        for server in (group[2], group[0]):
+            sql(server, PROMOTE)
+            with untagged_writes(server, 1):
+                tag(server)
+                wait_for_guard(server)
+    assert not any(sql(server, "SELECT 1 FROM information_schema.events") for server in group)
+    eventually(lambda: sql(group[0], "SELECT IS_FREE_LOCK('tiphys.join_guard')") == [(1,)])
+    with untagged_writes(group[0], 0):
+        tag(group[0])
+
+
+def test_event_waits_for_a_backup_and_a_stalled_scheduler_is_started_again(kube, group):
+    scheduler = "SELECT processlist_state FROM performance_schema.threads WHERE name = 'thread/sql/event_scheduler'"
+    with with_events(kube), session(group[0].address, 3306, ROOT) as backup:
+        query(backup, "LOCK INSTANCE FOR BACKUP")
+        eventually(lambda: query(backup, scheduler) == [("Waiting for backup lock",)])
+        assert not any(map(any, read_waiters(backup, [backup.connection_id]))), "the dump would give up"
+        query(backup, "FLUSH TABLES WITH READ LOCK")
+        eventually(lambda: not query(backup, scheduler))
+        query(backup, "UNLOCK TABLES")
+        query(backup, "UNLOCK INSTANCE")
+        reconcile_guard_events(kube, "demo")
+        eventually(lambda: query(backup, scheduler))
+
+
+def test_former_primary_does_not_run_the_applications_events_while_it_gets_the_guard(kube, group):
+    job = "CREATE EVENT bug.job ON SCHEDULE EVERY 1 SECOND DO INSERT INTO bug.runs VALUES (UUID(), @@server_uuid)"
+    sql(group[0], WRITE, "CREATE SCHEMA bug", "CREATE TABLE bug.runs (id CHAR(36) PRIMARY KEY, server CHAR(36))", job)
+    try:
+        sql(group[1], PROMOTE)
+        time.sleep(2.5)  # The job is overdue on the former primary.
+        runs = sql(group[0], "SELECT COUNT(*) FROM bug.runs")
+        with with_events(kube):
+            assert sql(group[0], "SELECT COUNT(*) FROM bug.runs") == runs
+    finally:
+        sql(group[0], PROMOTE, WRITE)
+
+
+def test_check_warns_until_a_cluster_with_tags_is_guarded(kube, group):
+    tag(group[0])
+    unguarded = finding(kube)
+    assert unguarded.severity == "warning" and f"{JOIN_GUARD}=on" in unguarded.run
+    kube.label("innodbclusters", "demo", {JOIN_GUARD: "on"})
+    assert finding(kube).advice[0].runbook == "schedule-binlogs-once"
+    with with_events(kube):
+        assert finding(kube).severity == "ok"
+        sql(group[1], "SET GLOBAL event_scheduler = OFF")
+        assert finding(kube).advice[0].parameters["settings"] == "event_scheduler=ON"
+        sql(group[1], "SET GLOBAL event_scheduler = ON")
+
+
 @pytest.mark.soak
 def test_joining_member_is_shifted_only_without_the_guard(kube, group):
     try:
+        with with_events(kube):
+            assert not any(reproduce(group) for _ in range(3))
         with guarding_joins(kube, "demo"):
             assert not any(reproduce(group) for _ in range(3))
         assert any(reproduce(group) for _ in range(8)), "this MySQL version may have fixed the bug"

@@ -1,0 +1,201 @@
+"""The part of the join guard that runs inside MySQL, so that it needs no pod after a full outage.
+
+It is a scheduled event. A replicated event would be disabled on the secondaries, so each member gets its own, without
+binary logging. MySQL runs events only on a writable server, and starts them when a member becomes the primary.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import uuid
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Connection, Credentials, query, session
+from steps.cluster.client import Kube
+from steps.cluster.join_guard import AS_PRIMARY, BACKUP_LOCK_SQL, EVENT, LAST_CERTIFIED_SQL, STATEMENT
+from steps.cluster.login import find_login
+from steps.cluster.policy.declaration import JOIN_GUARD
+from steps.cluster.policy.declared import may_be_on, with_declared
+from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
+from steps.cluster.topology import Member, read_topology
+from steps.core.errors import StepError, Temporary
+from steps.core.log import log
+
+_TIMEOUT_SECONDS = 3.0
+_READ_ONLY_SECONDS = 3600
+"""Time allowed for turning `super_read_only` on again, which waits for the applier's current statement."""
+
+_INSTALLED = (
+    "SELECT event_comment FROM information_schema.events"
+    f" WHERE event_schema = '{EVENT.schema}' AND event_name = '{EVENT.table}' AND status = 'ENABLED'"
+)
+_RECOVERING = "FROM performance_schema.replication_group_members WHERE member_state = 'RECOVERING'"
+_BODY = f"""BEGIN
+  DECLARE recovering, protected TEXT DEFAULT '';
+  DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN END;
+  SET SESSION autocommit = ON, lock_wait_timeout = 1;
+  IF GET_LOCK('tiphys.join_guard', 0) THEN
+    WHILE @@global.event_scheduler = 'ON' AND NOT @@global.super_read_only
+      AND EXISTS (SELECT COUNT(*) {AS_PRIMARY})
+      AND ({_INSTALLED}) = '{{comment}}' DO
+      SET recovering = (SELECT COALESCE(GROUP_CONCAT(member_id), '') {_RECOVERING});
+      IF ({LAST_CERTIFIED_SQL}) NOT LIKE '{{group}}:%:%' THEN
+        SET protected = recovering;
+      ELSEIF NOT EXISTS (SELECT 1 {_RECOVERING} AND NOT LOCATE(member_id, protected))
+        AND ({LAST_CERTIFIED_SQL}) IS NOT NULL AND NOT EXISTS ({BACKUP_LOCK_SQL}) THEN
+        {STATEMENT};
+      END IF;
+      DO SLEEP(0.05);
+    END WHILE;
+  END IF;
+END"""
+"""The same loop as in `join_guard`. It names its group, so a physical copy of the server does not write."""
+
+_STATE = f"""
+SELECT (SELECT MAX(group_name) FROM performance_schema.replication_connection_status
+        WHERE channel_name = 'group_replication_applier'),
+  ({_INSTALLED}),
+  EXISTS (SELECT 1 FROM information_schema.events
+          WHERE event_schema = '{EVENT.schema}' AND event_name = '{EVENT.table}'),
+  @@global.event_scheduler = 'ON',
+  NOT @@global.super_read_only
+    AND NOT EXISTS (SELECT 1 FROM performance_schema.threads WHERE name = 'thread/sql/event_scheduler'),
+  @@global.gtid_executed
+"""
+_BUSY = f"""{BACKUP_LOCK_SQL} UNION ALL
+SELECT 1 FROM performance_schema.metadata_locks JOIN performance_schema.threads ON thread_id = owner_thread_id
+WHERE object_type = 'GLOBAL' AND processlist_time > 1
+"""
+"""Finds a backup that DDL would interrupt, or a long statement that `super_read_only` would have to wait for."""
+_ROLE = "SELECT MAX(member_role) FROM performance_schema.replication_group_members WHERE member_id = @@server_uuid"
+
+
+@dataclass(frozen=True)
+class GuardEvent:
+    """The state of the event on one member.
+
+    Attributes:
+        is_current: Whether the event is enabled, and has this release's definition for the member's group.
+        is_stalled: Whether the scheduler is on, but has stopped on a writable server. A deadlock can cause that.
+        has_tags: Whether the group has committed tagged transactions.
+    """
+
+    group: str
+    exists: bool
+    is_current: bool
+    has_scheduler: bool
+    is_stalled: bool
+    has_tags: bool
+
+
+def read_guard_event(member: Member, credentials: Credentials, timeout: float = _TIMEOUT_SECONDS) -> GuardEvent:
+    with session(
+        member.address, SERVER_PORT, credentials, what=member.pod, timeout=timeout, read_timeout=timeout
+    ) as connection:
+        query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
+        ((group, comment, exists, has_scheduler, lacks_thread, executed),) = query(connection, _STATE)
+    if not group:
+        raise Temporary(f"{member.pod} has left the group.")
+    own_sets = [each for each in str(executed).split(",") if group in each]
+    has_tags = any(part[0].isalpha() for each in own_sets for part in each.split(":")[1:])
+    is_stalled = bool(has_scheduler and lacks_thread)
+    return GuardEvent(group, bool(exists), comment == _comment(group), bool(has_scheduler), is_stalled, has_tags)
+
+
+def reconcile_guard_events(kube: Kube, cluster: str, *, remove: bool = False) -> list[str]:
+    """Create or drop the event on each ONLINE member, as the cluster's label asks. Return what could not be done.
+
+    Args:
+        remove: Whether to drop the event whatever the label says.
+    """
+    try:
+        resource = kube.cluster(cluster)
+        is_on = with_declared(kube, resource).labels.get(JOIN_GUARD) == "on" and not remove
+        is_undecided = not (is_on or remove) and may_be_on(kube, resource, JOIN_GUARD)
+        if is_undecided or SCRATCH_LABEL in resource.labels:
+            return []
+        credentials = find_login(kube, resource).credentials
+        topology = read_topology(kube, cluster, credentials=credentials)
+    except StepError as error:
+        return [str(error)]
+    online = [member for member in topology.members if member.state == "ONLINE" and member.address]
+    problems = []
+    if len(online) < resource.server_count:
+        problems.append(f"Only {len(online)} of {resource.server_count} members are ONLINE.")
+    for member in online:
+        try:
+            _reconcile(member, credentials, is_wanted=is_on and resource.server_count > 1 and _can_tag(member))
+        except StepError as error:
+            problems.append(str(error))
+    return problems
+
+
+def update_guard_events(kube: Kube, cluster: str) -> None:
+    """Reconcile the events after a change. A failure is only logged, because `guard-joins` keeps trying."""
+    if problems := reconcile_guard_events(kube, cluster):
+        log("join-guard-event-postponed", cluster=cluster, why=" ".join(problems))
+
+
+def _can_tag(member: Member) -> bool:
+    """Return whether a member's version has tagged GTIDs, which came with MySQL 8.3."""
+    return not member.version.startswith(("8.0.", "8.1.", "8.2."))
+
+
+def _reconcile(member: Member, credentials: Credentials, *, is_wanted: bool) -> None:
+    event = read_guard_event(member, credentials)
+    if is_wanted and event.is_stalled:
+        with session(member.address, SERVER_PORT, credentials, what=member.pod) as server:
+            query(server, "SET GLOBAL event_scheduler = ON")
+    is_done = event.is_current if is_wanted else not event.exists
+    if is_done:
+        return
+    with session(member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=_READ_ONLY_SECONDS) as server:
+        query(server, f"SET SESSION {NO_CLIENT_LIMITS}")
+        query(
+            server, "SET SESSION sql_log_bin = OFF, sql_mode = '', transaction_read_only = OFF, lock_wait_timeout = 2"
+        )
+        if query(server, _BUSY):
+            raise Temporary(f"{member.pod} is busy with a backup or a long statement.")
+        with _accepting_local_changes(server):
+            query(server, f"DROP EVENT IF EXISTS {EVENT}")
+            if is_wanted:
+                query(server, _definition(event.group))
+    log("join-guard-event-changed", pod=member.pod, installed=is_wanted)
+
+
+@contextmanager
+def _accepting_local_changes(server: Connection) -> Iterator[None]:
+    """Turn `super_read_only` off during the block. `read_only` stays on, so applications still cannot write."""
+    ((is_read_only, has_scheduler, role),) = query(
+        server, f"SELECT @@global.super_read_only, @@global.event_scheduler = 'ON', ({_ROLE})"
+    )
+    with ExitStack() as undo:
+        if is_read_only:
+            if has_scheduler:
+                # A former primary still has the application's events as ENABLED, and would now run them.
+                undo.callback(query, server, "SET GLOBAL event_scheduler = ON")
+                query(server, "SET GLOBAL event_scheduler = OFF")
+            undo.callback(_refuse_changes, server, role)
+            query(server, "SET GLOBAL super_read_only = OFF")
+        yield
+
+
+def _refuse_changes(server: Connection, earlier_role: str) -> None:
+    query(server, f"SET SESSION lock_wait_timeout = {_READ_ONLY_SECONDS}")
+    query(server, "SET GLOBAL super_read_only = ON")
+    was_elected = earlier_role != "PRIMARY" and query(server, _ROLE)[0][0] == "PRIMARY"
+    if was_elected:
+        query(server, "SET GLOBAL read_only = OFF")
+
+
+def _comment(group: str) -> str:
+    digest = hashlib.sha256(f"{group} {_BODY}".encode()).hexdigest()[:12]
+    return f"Tiphys join guard {digest}"
+
+
+def _definition(group: str) -> str:
+    # It starts every second, so that a new primary has a guard at once. The lock leaves only one loop running.
+    body = _BODY.format(group=uuid.UUID(group), comment=_comment(group))
+    return f"CREATE EVENT {EVENT} ON SCHEDULE EVERY 1 SECOND COMMENT '{_comment(group)}' DO {body}"
