@@ -30,6 +30,7 @@ from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import CONCURRENCY, OpenUpload, list_objects, list_uploads, server_time
 from steps.clients.s3.retry import ObjectUnreadable, is_denied
+from steps.core.advice import manual
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
 from steps.core.timestamps import require_time
@@ -422,7 +423,8 @@ def find_backup(
             raise StepError(f"`latest` skips backups of diverged members. To use one anyway, set backup={diverged[0]}.")
         raise StepError(
             f"{bucket.url(FOLDER)}/ contains no finished backup of {namespace}/{cluster}. Set backup=NAME to "
-            "use a backup of another cluster, or create a backup first."
+            "use a backup of another cluster, or create a backup first.",
+            advice=[manual(f"List the backups:\ntiphys backups list -n {namespace}", f"{cluster} has no backup.")],
         )
     keys = bucket.holder(backup_prefix(backup)).keys(backup_prefix(backup))
     if not keys:

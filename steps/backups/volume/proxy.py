@@ -3,6 +3,7 @@
 import asyncio
 import fcntl
 import os
+import shutil
 import socket
 import sys
 from collections.abc import AsyncIterator
@@ -69,6 +70,7 @@ class Proxy:
             headers = [item for item in answer.headers.items() if item[0].lower() not in _HOP_HEADERS]
             response = web.StreamResponse(status=answer.status, headers=headers)
             response.headers[gateway.USAGE_HEADER] = f"{space.used_fraction(self.journal.root):.4f}"
+            response.headers[gateway.FREE_HEADER] = str(shutil.disk_usage(self.journal.root).free)
             with suppress(ConnectionError):  # Clients often read only the start of an object.
                 await response.prepare(request)
                 async for block in answer.content.iter_any():

@@ -5,6 +5,8 @@ NAME = "tiphys-backup-volume"
 PORT = 7070
 USAGE_HEADER = "x-tiphys-volume-used"
 """Response header with the fraction of the volume that is in use."""
+FREE_HEADER = "x-tiphys-volume-free"
+"""Response header with the number of bytes that are free. A gateway of 0.4.0 does not send it."""
 
 
 def endpoint(namespace: str) -> str:

@@ -7,6 +7,7 @@ import re
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from http import HTTPStatus
 from typing import TypeVar
 
 from steps.core.errors import StepError, Temporary
@@ -25,7 +26,7 @@ _RETRYABLE = frozenset(
         *("BadDigest", "IncompleteBody", "XAmzContentSHA256Mismatch", "XAmzContentChecksumMismatch"),
     }
 )
-_RETRYABLE_STATUS = frozenset({408, 425, 429, 500, 502, 503, 504, 507, 509})
+_RETRYABLE_STATUS = frozenset({408, 425, 429, 500, 502, 503, 504, 509})
 _DENIED = ("AccessDenied", "403")
 _ROLE_HINT = "If no access key is set, check the role of the pod's ServiceAccount."
 _PERMISSIONS_HINT = "Grant the access key the bucket permissions listed in docs/s3.md (list, read, write, delete)."
@@ -71,6 +72,10 @@ class ObjectArchived(ObjectUnreadable):
     """The object is in a storage class such as Glacier, from which it must be restored before it can be read."""
 
 
+class StorageFull(Temporary):
+    """The S3 server has no room for the object. That lasts until someone prunes or adds space."""
+
+
 def is_denied(error: StepError) -> bool:
     """Return whether S3 refused a request for lack of permission, and not because of a KMS key or storage class."""
     response = getattr(error.__cause__, "response", None) or {}
@@ -100,6 +105,8 @@ def translate_errors(action: str, bucket: str) -> Iterator[None]:
         status = int(error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0) or 0)
         if code in ("NoSuchKey", "404"):
             raise ObjectNotFound(f"{prefix}{error}") from error
+        if status == HTTPStatus.INSUFFICIENT_STORAGE:
+            raise StorageFull(f"{prefix}{error}") from error
         if code in _RETRYABLE or status in _RETRYABLE_STATUS or (code.isdigit() and int(code) in _RETRYABLE_STATUS):
             raise Temporary(f"{prefix}{error}") from error
         error_class = ObjectUnreadable if code in _DENIED or code.startswith("KMS.") else StepError
@@ -144,7 +151,8 @@ def with_retries(action: str, bucket: str, act: Callable[[], _T]) -> _T:
                 return act()
         except Temporary as error:
             if wait is None:
-                raise Temporary(f"{error} (tried {attempt} times)") from error
+                error_class = StorageFull if isinstance(error, StorageFull) else Temporary
+                raise error_class(f"{error} (tried {attempt} times)") from error
             backoff(action, wait, attempt, error)
     raise AssertionError("the last attempt raises")
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from steps.backups.catalog.listing import Catalog
 from steps.backups.status.backups import backup_status
 from steps.backups.status.binlog_checks import read_archiving
+from steps.backups.status.last_run import check_last_backup
 from steps.backups.status.max_age import read_backup_limit
 from steps.backups.status.volume import check_backup_volume
 from steps.cluster.client import Kube
@@ -75,6 +76,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
     resource = declarations.apply(snapshot.cluster)
     facts = read_facts_of_snapshot(kube, snapshot, credentials, timeout=timeout, with_errant=False)
     diagnosis = diagnose(kube, snapshot, login, timeout)
+    latest = [] if isinstance(backups, str) else backups.of(cluster, kube.namespace)
     return Inspection(
         facts=replace(facts, errant=diagnosis.errant),
         diagnosis=diagnosis,
@@ -96,7 +98,10 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
             *check_accounts(kube, snapshot.topology, credentials, timeout),
             *check_logins(kube, snapshot, credentials, timeout),
         ],
-        backup_volume=check_backup_volume(cluster),
+        backup_volume=[
+            *check_backup_volume(cluster, latest[0].size if latest else 0),
+            *check_last_backup(kube, resource),
+        ],
         move=check_move(snapshot, credentials, timeout),
         join_guard=check_join_guard(resource, snapshot.topology, credentials, timeout),
     )

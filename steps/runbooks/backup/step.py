@@ -28,9 +28,11 @@ from steps.backups.loading.missing import MOST_NAMES
 from steps.backups.loading.unfinished import refuse_unfinished_restore
 from steps.backups.physical.monitor import DdlDelayed, DonorNeeded
 from steps.backups.status.divergence import find_diverged, write_receipt
+from steps.backups.status.volume import room_advice
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.name_pattern import PATTERNS, split_patterns
 from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.retry import StorageFull
 from steps.cluster import client
 from steps.cluster.credentials import root_credentials
 from steps.cluster.divergence import as_member, compare_members
@@ -210,6 +212,9 @@ def backup(options: BackupOptions) -> BackupOutputs:
                 if read_topology(kube, cluster, credentials=credentials).is_whole:
                     break
         raise
+    except StorageFull as error:
+        # A retry would read the whole cluster again, only to fill the same space.
+        raise StepError(f"The backup does not fit: {error}", advice=room_advice(cluster)) from error
     finally:
         bucket.close()
     if diverged and not (manifest.include or manifest.exclude):

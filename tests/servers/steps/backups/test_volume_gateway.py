@@ -24,6 +24,7 @@ from steps.backups.volume.proxy import Proxy
 from steps.clients.s3 import retry
 from steps.clients.s3.bucket import ObjectExists, Upload
 from steps.clients.s3.gateway import NAME
+from steps.clients.s3.retry import StorageFull
 from steps.core.errors import StepError
 from steps.runbooks.prune_backups.step import PruneBackupsOptions, prune_backups
 from tests.help.s3.pieces import GeneratedArchive
@@ -233,11 +234,14 @@ def test_pruning_frees_a_completely_full_volume(tmp_path, prepare, api, monkeypa
             for name, value in pod.environment.items():
                 monkeypatch.setenv(name, value)
             generated, findings = GeneratedArchive(pod.bucket, days=2), {}
-            with pytest.raises(StepError, match="backup volume is full"):
+            with pytest.raises(StorageFull, match="backup volume is full"):
                 while True:
                     generated.back_up(generated.add(size=MIB).last.number)
                     (finding,) = check_backup_volume(generated.cluster)
                     findings[finding.severity] = finding
+                    if finding.severity == "ok":
+                        (tight,) = check_backup_volume(generated.cluster, 40 * MIB)
+                        assert tight.severity == "warning" and "Enlarge the claim" in tight.run
             assert list(findings) == ["ok", "warning", "critical"]
             with pytest.raises(OSError, match="No space"):
                 (folder / "other").write_bytes(bytes(40 * MIB))

@@ -9,9 +9,11 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from steps.backups.status.last_run import check_last_backup
 from steps.cluster.health.declared import judge_declaration
 from steps.cluster.policy.declared import Declarations, with_declared
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
+from steps.orchestration.manifest import run_manifest
 from steps.orchestration.schedules.start import select_clusters
 from steps.orchestration.schedules.status import check_schedules
 from tests.help.programs.needed_programs import require
@@ -114,3 +116,20 @@ def test_commands_in_the_view_of_one_cluster_turn_everything_on(kube):
     assert [each["on"] for each in safeguards().values()] == [True] * 6
     assert safeguards()["automatic_repairs"]["last_worked"] and "kubectl" not in shown("db")
     assert "has no cluster 'nope'" in shown("nope")
+
+
+@pytest.mark.parametrize(("code", "is_reported"), [(1, True), (10, False)])
+def test_failed_backup_is_reported_until_one_succeeds(kube, code, is_reported):
+    def backup_run(name, phase, hour):
+        node = {"type": "Pod", "name": name, "phase": phase, "message": f"Error (exit code {code}): It does not fit."}
+        run = run_manifest(name, "backup", "cli", {"cluster": "db"}, None)
+        run["metadata"]["labels"]["workflows.argoproj.io/workflow-template"] = "backup"
+        status = {"phase": phase, "finishedAt": f"2026-01-01T0{hour}:00:00Z", "nodes": {name: node}}
+        kube.create("workflows", run | {"status": status})
+
+    add_cluster(kube, "db", backups="on")
+    backup_run("first", "Failed", 1)
+    seen = [each.seen for each in check_last_backup(kube, kube.cluster("db"))]
+    assert seen == (["the last backup, first, failed: It does not fit"] if is_reported else [])
+    backup_run("second", "Succeeded", 2)
+    assert check_last_backup(kube, kube.cluster("db")) == []

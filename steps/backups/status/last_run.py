@@ -1,0 +1,43 @@
+"""Reports a failed backup before the previous one has become too old."""
+
+from __future__ import annotations
+
+from steps.clients.kube.errors import Forbidden
+from steps.clients.kube.failures import describe, failures_of, next_of
+from steps.clients.kube.pods import name_of
+from steps.clients.kube.workflows import FAILED, OVER, nodes_of, phase_of
+from steps.cluster.client import Kube
+from steps.cluster.health.finding import WARNING, Finding, unknown
+from steps.cluster.resource import Cluster
+from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
+from steps.core.advice import submit
+from steps.core.documents import lookup
+from steps.core.errors import StepError, Temporary
+
+_CHECK = "last backup"
+_RUNS = "workflows.argoproj.io/workflow-template=backup"
+_FAULTS = (StepError.exit_code, Temporary.exit_code)
+"""The exit codes of a backup that was tried. A refused request or a stopped run says nothing about the cluster."""
+
+
+def check_last_backup(kube: Kube, cluster: Cluster) -> list[Finding]:
+    """Return a warning if the latest backup run of a cluster with scheduled backups has failed."""
+    if cluster.labels.get(BACKUPS_LABEL) != "on":
+        return []
+    try:
+        runs = kube.all("workflows", _RUNS)
+    except Forbidden as error:
+        return [unknown(_CHECK, str(error), "apply the Tiphys roles again")]
+    argument = {"name": "cluster", "value": cluster.name}
+    own = [run for run in runs if argument in (lookup(run, "spec", "arguments", "parameters") or [])]
+    ended = [run for run in own if phase_of(run) in OVER and not run["spec"].get("shutdown")]
+    last = max(ended, key=lambda run: str(lookup(run, "status", "finishedAt") or ""), default=None)
+    if last is None or phase_of(last) not in FAILED:
+        return []
+    failures = [each for each in failures_of(nodes_of(last).values()) if each.code in _FAULTS]
+    if not failures:
+        return []
+    seen = f"the last backup, {name_of(last)}, failed: {describe(failures, 'backup').rstrip('.'):.300}"
+    cures = [each for each in next_of(last) if each.runbook != "check-cluster"]
+    again = submit("backup", f"The backup {name_of(last)} failed.", cluster=cluster.name)
+    return [Finding(_CHECK, WARNING, seen, "newer data is in no backup", advice=[*cures, again])]
