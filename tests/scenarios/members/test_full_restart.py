@@ -1,23 +1,26 @@
 """Restarts a whole platform, while a client writes at the worst time for MySQL's bug in joins.
 
-`TIPHYS_RESTARTS` (default 2) is the number of restarts of the default cluster. No `guard-joins` run exists meanwhile.
+`TIPHYS_RESTARTS` (default 2) is the number of restarts of the default cluster. Only the events guard it.
 """
 
 import itertools
 import os
 import threading
 import time
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 
 import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
+from steps.cluster.join_guard_event import reconcile_guard_events
 from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.topology import executed_gtids, read_topology, server_addresses
 from steps.core.errors import StepError
 from tests.help.scenarios.platform_run import UNSYNCED, start, stop, wait_for
 from tests.help.scenarios.schedules import postponed
+from tiphys.clients.cluster import Cluster, address
+from tiphys.install.join_guards import guarded_clusters, remove_guard_events
 
 RESTARTS = int(os.environ.get("TIPHYS_RESTARTS", "2"))
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(900 + 300 * RESTARTS)]
@@ -27,8 +30,9 @@ WRITE = "UPDATE app.counter SET n = n + 1"
 
 
 class Site:
-    def __init__(self, platform):
-        self.platform, self.kube = platform, platform.kube
+    def __init__(self, platform, postponements):
+        self.platform, self.kube, self.postponements = platform, platform.kube, postponements
+        postponements.enter_context(postponed(self.kube))
         platform.succeeds("deploy-cluster", cluster=NAME, routers=1, mycnf=UNSYNCED)
         self.root = root_credentials(self.kube, self.kube.cluster(NAME))
         table = "CREATE TABLE app.counter (id INT PRIMARY KEY, n INT)"
@@ -49,12 +53,11 @@ class Site:
     def write_after_each_join(self, pod, stopped):
         while not stopped.wait(0.1):
             with suppress(StepError):
-                address = server_addresses(self.kube.servers(NAME)).get(pod)
-                if address:
-                    self._write_on(address, stopped)
+                if host := server_addresses(self.kube.servers(NAME)).get(pod):
+                    self._write_on(host, stopped)
 
-    def _write_on(self, address, stopped):
-        with session(address, SERVER_PORT, self.root) as connection:
+    def _write_on(self, host, stopped):
+        with session(host, SERVER_PORT, self.root) as connection:
             seen = 1
             while not stopped.wait(0.02):
                 members = query(connection, MEMBERS)[0][0]
@@ -84,8 +87,11 @@ class Site:
             if member != survivor:
                 self.sql(member, "SHUTDOWN")
         wait_for(lambda: self._is_written(survivor), "a write that only one member has")
+        for run in self.kube.all("workflows", "tiphys.dev/template=guard-joins"):
+            self.kube.delete("workflows", run["metadata"]["name"])
         assert self.platform.tiphys("down").returncode == 0
-        assert self.platform.tiphys("up").returncode == 0
+        assert self.platform.tiphys("up").returncode == 0  # This also restores the schedules.
+        self.postponements.enter_context(postponed(self.kube))
         with self.clients():
             topology = self.whole()
         for _ in range(20):
@@ -106,13 +112,16 @@ class Site:
 def test_default_cluster_survives_full_restarts_that_an_unguarded_one_does_not():
     platform = start()
     try:
-        with postponed(platform.kube):
-            site = Site(platform)
+        with ExitStack() as postponements:
+            site = Site(platform, postponements)
             for ahead in itertools.islice(itertools.cycle((1, 2, 0)), RESTARTS):
                 assert site.restart(ahead) == (f"{NAME}-{ahead}", True)
                 print("restarted with the primary", ahead, flush=True)
-            assert not platform.kube.all("workflows", "tiphys.dev/template=guard-joins")
             assert site.events() == [[("tiphys_join_guard",)]] * 3
+            api = Cluster(address(str(platform.home / "kubeconfig"), None))
+            assert remove_guard_events(api, guarded_clusters(api), 120) == []  # As `tiphys uninstall` does.
+            assert site.events() == [[]] * 3
+            assert reconcile_guard_events(platform.kube, NAME) == []
             platform.kube.label("innodbclusters", NAME, {JOIN_GUARD: None})
             platform.run_schedule("reap")
             assert site.events() == [[]] * 3

@@ -5,6 +5,7 @@ import pytest
 from steps.clients.mysql.connection import query, session
 from steps.cluster.credentials import root_credentials
 from steps.cluster.join_guard import LAST_CERTIFIED_SQL
+from steps.cluster.join_guard_event import read_guard_event
 from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.restarts.soundness import unsound_members
 from steps.cluster.topology import VIEW_SQL, read_topology
@@ -20,7 +21,8 @@ def test_label_protects_the_operators_rejoin_until_it_is_removed(platform, demo)
     root, topology = root_credentials(kube, kube.cluster(demo)), read_topology(kube, demo)
     kube.label("innodbclusters", demo, {JOIN_GUARD: "on"})
     try:
-        runs = wait_for(lambda: kube.all("workflows", "tiphys.dev/template=guard-joins"), "the guard's run", 480)
+        live = f"tiphys.dev/template=guard-joins,tiphys.dev/cluster={demo},workflows.argoproj.io/completed!=true"
+        runs = wait_for(lambda: kube.all("workflows", live), "the guard's run", 480)
         run = runs[0]["metadata"]["name"]
         wait_for(lambda: "join-guard-started" in platform.tiphys("logs", run).stdout, "the guard")
         with session(topology.primary.address, 3306, root) as primary:
@@ -35,3 +37,11 @@ def test_label_protects_the_operators_rejoin_until_it_is_removed(platform, demo)
     finally:
         kube.label("innodbclusters", demo, {JOIN_GUARD: None})
     assert platform.ended(run).phase == "Succeeded"
+    assert guard_events(kube, demo) == 0
+    kube.label("innodbclusters", demo, {JOIN_GUARD: "on"})
+    wait_for(lambda: guard_events(kube, demo) == 3, "the events")
+
+
+def guard_events(kube, name):
+    root = root_credentials(kube, kube.cluster(name))
+    return sum(read_guard_event(member, root).exists for member in read_topology(kube, name).members)

@@ -42,6 +42,8 @@ ACCOUNTS_BY_MODULE = {
     "orchestration/records.py": [RUNBOOKS, REAP],
     "orchestration/schedules/backups.py": [REAP],
     "cluster/join_guard.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, VERIFICATIONS, "tiphys-binlogs"],
+    "cluster/join_guard_event.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, "tiphys-binlogs"],
+    "backups/status/last_run.py": [RUNBOOKS],
     "cluster/login.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, VERIFICATIONS, "tiphys-binlogs"],
     "cluster/restarts/soundness.py": [RUNBOOKS, CONFIG, UPGRADES, REBUILDS, SET_RESOURCES],
     "cluster/repair/survey.py": ["tiphys-repairs", REAP],
