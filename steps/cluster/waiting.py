@@ -88,7 +88,9 @@ class ClusterSnapshot:
     def missing(self, servers: int, routers: int) -> str:
         """Describe any mismatch with the expected numbers of ONLINE members and ready Routers, or return ""."""
         unmet = []
-        if not (self.topology.primary and self.topology.online == len(self.topology.members) == servers):
+        if not self.topology.members:
+            unmet.append(f"the group has not formed yet ({len(self.topology.views)} of {servers} servers have started)")
+        elif not (self.topology.primary and self.topology.online == len(self.topology.members) == servers):
             unmet.append(f"members: {self.topology.summary()}")
         if len(self.servers) != servers:
             unmet.append(f"server pods: {len(self.servers)} of {servers}")

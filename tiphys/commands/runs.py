@@ -21,6 +21,7 @@ from tiphys.commands import completion
 from tiphys.errors import Forbidden, NotFound, ToolError
 from tiphys.runs.arguments import declared, errors_by_rules, scheduled, workflow
 from tiphys.runs.nodes import phase_of
+from tiphys.runs.wrapping import fitted
 
 if TYPE_CHECKING:
     from steps.core.parameters import Parameter
@@ -415,7 +416,8 @@ def _follow(
         _print_summary(run, verbose=verbose)
         if phase_of(run) != "Succeeded":
             commands = [f"`tiphys report {target}`"] if artifacts(run) else []
-            click.echo(f"{name} failed; see {' and '.join([*commands, f'`tiphys logs {target}`'])}", err=True)
+            hint = f"{name} failed; see {' and '.join([*commands, f'`tiphys logs {target}`'])}"
+            click.echo("\n".join(fitted(hint)), err=True)
     sys.exit(0 if phase_of(run) == "Succeeded" else 1)
 
 
@@ -424,9 +426,12 @@ def _print_summary(run: Object, leave_out: Sequence[str] = (), verbose: bool = T
 
     from tiphys.runs.following import summary
     from tiphys.runs.results import result
+    from tiphys.runs.sentences import result_sentence
 
     console = Console(soft_wrap=True, highlight=False)
     is_for_person = sys.stdout.isatty() and not verbose
+    if not (is_for_person or verbose) and (sentence := result_sentence(run)):
+        click.echo("\n".join(fitted(sentence, indent=0)), err=True)
     for line in result(run) if is_for_person else summary(run, leave_out=leave_out, verbose=verbose):
         console.print(line)
 

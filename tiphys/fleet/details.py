@@ -27,6 +27,7 @@ from tiphys.clients.cluster import Cluster
 from tiphys.errors import ToolError
 from tiphys.fleet.row import Row
 from tiphys.runs.backups import age
+from tiphys.runs.wrapping import fitted
 
 _NAME_WIDTH = 19
 
@@ -107,7 +108,7 @@ def _safeguards(row: Row, resource: InnoDBCluster, now: datetime) -> list[Safegu
     runs = [run for run in row.runs if arguments_of(run).get("cluster") == row.cluster]
     is_guarded = any(template_of(run) == GUARD and phase_of(run) == "Running" for run in runs)
     nodes = (node for run in runs for node in ((run.get("status") or {}).get("nodes") or {}).values())
-    answered = _latest(node for node in nodes if node.get("type") == "Suspend")
+    answered = _latest(node for node in nodes if node.get("templateName") == "approval-form")
     repaired = _latest(run.get("status") or {} for run in runs if template_of(run) == AUTO_REPAIR)
     backed_up = row.backup.at if row.backup else None
     archived = row.recoverable.end if row.recoverable else None
@@ -148,7 +149,7 @@ def lines(details: Details, now: datetime) -> list[str]:
         if not each.on:
             missing.setdefault(each.command, []).append(each.name)
     commands = [line for text, names in missing.items() for line in (f"To turn on {' and '.join(names)}:", *_fit(text))]
-    notes = [line for note in dict.fromkeys(row.notes) for line in wrapped(note, "- ", indent=2)]
+    notes = [line for note in dict.fromkeys(row.notes) for line in fitted(note, "- ")]
     headline = wrapped(f"Cluster {row.cluster} in namespace {row.namespace}: {health.outcome}{checked}")
     return [line for block in (headline, notes, members, safeguards, commands) if block for line in ("", *block)][1:]
 

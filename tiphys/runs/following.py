@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import dataclasses
 import math
 import sys
 import time
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
 from textwrap import shorten, wrap
 from typing import Any, Protocol
@@ -38,9 +38,10 @@ from tiphys.runs.nodes import (
     waits_for,
     working_steps,
 )
-from tiphys.runs.results import FOR_PROGRAMS, STYLES, next_lines
+from tiphys.runs.results import FOR_PROGRAMS, STYLES, is_listed, next_lines
 from tiphys.runs.step_messages import StepMessages
 from tiphys.runs.undelivered import require_no_letter
+from tiphys.runs.wrapping import fitted
 
 POLL_SECONDS = 0.4
 LETTER_SECONDS = 3.0
@@ -55,7 +56,6 @@ MAX_MESSAGE_CHARACTERS = 400
 """Maximum length of a step's message in line-by-line output."""
 PROGRESS_SECONDS = 60.0
 """Minimum interval between two progress lines for a step."""
-BAR_WIDTH = 20
 STARTING = ("", "PodInitializing", "ContainerCreating")
 """The messages of a step that starts or runs normally."""
 ICONS = {
@@ -129,7 +129,7 @@ def _describe_timeout(name: str, workflow: Object | None, timeout: float, run: s
 
 
 def _rows_with_messages(workflow: Object, messages: Mapping[str, str]) -> list[Row]:
-    return [dataclasses.replace(row, message=messages.get(row.id) or row.message) for row in rows(workflow)]
+    return [replace(row, message=messages.get(row.id) or row.message) for row in rows(workflow)]
 
 
 def _failed_steps(steps: list[Row]) -> list[Row]:
@@ -160,22 +160,13 @@ class LiveTree:
     def show(self, workflow: Object, step_messages: StepMessages) -> None:
         # Leave room for the ^C that Ctrl-C prints. Otherwise the line wraps and is never erased.
         width = self._console.width - len("^C") - 1
-        lines = {
-            key: _with_bar(each.text, step_messages.percents.get(key)) for key, each in step_messages.latest.items()
-        }
+        lines = {key: each.text for key, each in step_messages.latest.items()}
         for notice in step_messages.new_notices():
             self._console.print(Text(notice))
         self._live.update(Constrain(tree(workflow, lines, width, step_messages.errors, self._verbose), width))
 
     def close(self) -> None:
         self._live.stop()
-
-
-def _with_bar(text: str, percent: float | None) -> str:
-    if percent is None:
-        return text
-    done = round(BAR_WIDTH * min(max(percent, 0), 100) / 100)
-    return f"{'━' * done}{'╌' * (BAR_WIDTH - done)} {text}"
 
 
 def tree(
@@ -192,6 +183,7 @@ def tree(
     if not verbose:
         steps = working_steps(workflow, steps)
         message = "" if any(row.message and row.depth for row in _failed_steps(steps)) else message
+        steps = [replace(row, message="see below") if _is_repeated(workflow, row) else row for row in steps]
     root = Tree(label(Row("", 0, name, phase_of(workflow), message, seconds_of(workflow), "", 1)))
     branches = [root]
     for row in steps:
@@ -206,6 +198,10 @@ def tree(
             )
             branch.add(Text("\n".join(wrapped), style="dim"))
     return root
+
+
+def _is_repeated(workflow: Object, row: Row) -> bool:
+    return row.phase in FAILED and is_listed(workflow, row.message)
 
 
 def label(row: Row) -> Text:
@@ -288,7 +284,9 @@ class ChangeLines:
         self._states[row.id] = state
         after = f" after {compact_duration(row.seconds)}" if row.seconds and row.phase in OVER else ""
         tail = f": {row.message}" if row.message else ""
-        print(f"{at.astimezone():%H:%M:%S} {row.name} {row.phase}{after}{tail}", file=sys.stderr, flush=True)
+        line = f"{at.astimezone():%H:%M:%S} {row.name} {row.phase}{after}{tail}"
+        is_result = row.phase in FAILED and not self._verbose
+        print("\n".join(fitted(line)) if is_result else line, file=sys.stderr, flush=True)
 
 
 def summary(workflow: Object, *, leave_out: Sequence[str] = (), verbose: bool = True) -> list[Text]:

@@ -74,14 +74,6 @@ def newest(lines: Iterable[str]) -> StepMessage | None:
     return StepMessage("", readable(step_lines[-1]))
 
 
-def percent_in(lines: Iterable[str]) -> float | None:
-    """Return how much of the work is done according to a step's latest log message, or None if that does not say."""
-    step_lines = [line for line in without_executor(lines) if line.strip()]
-    fields = _fields(step_lines[-1]) if step_lines else {}
-    percent = fields.get("percent") if fields.get("event") in _PROGRESS else None
-    return percent if isinstance(percent, int | float) else None
-
-
 def warnings_in(lines: Iterable[str]) -> list[str]:
     """Return the messages of the warnings that a step has addressed to the user."""
     return [str(fields.get("message")) for fields in map(_fields, lines) if fields.get("event") == "warning-given"]

@@ -8,18 +8,30 @@ from dataclasses import replace
 from rich.text import Text
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.failures import next_of
+from steps.clients.kube.failures import failures_of, next_of
+from steps.clients.kube.workflows import nodes_of
 from steps.core import advice
 from steps.core.declare import CORRECT_THE_REQUEST
-from steps.core.report.text import format_bytes, wrapped
+from steps.core.errors import BadParameters
+from steps.core.report.text import format_bytes
 from tiphys.runs.nodes import cause_of, compact_duration, outputs_of, phase_of
 from tiphys.runs.reports import artifacts
+from tiphys.runs.sentences import is_dry_run, result_sentence
+from tiphys.runs.wrapping import fitted
 
 STYLES = {"PASS": "bold green", "FAIL": "bold red", "INVALID": "bold yellow", "ABORTED": "bold yellow"}
 FOR_PROGRAMS = ("checked-at", "cluster-metrics", "critical-findings")
 """Run outputs that are not displayed, because they only repeat the run's summary for metrics and notifications."""
 
-_TEXTS = ("summary", "plan")
+_ONLY_VERBOSE = frozenset(
+    {
+        *("change", "checked", "drills", "gtid", "gtids-taken", "next-command", "report", "comparison", "drift"),
+        *("clusters", "findings", "critical", "warnings", "health-level", "rows-per-second", "seconds-applied"),
+        *("servers-before", "servers-after", "routers-before", "routers-after", "drills-passed", "score"),
+    }
+)
+"""Outputs that repeat the result in words, or that only programs need."""
+_IN_SENTENCES = ("backup", "rows", "bytes", "removed", "kept", "transactions", "lost-writes", "new-primary")
 _COMPARED_CHARACTERS = 60
 """Argo and the step each shorten an error, so only its beginning is compared."""
 
@@ -28,6 +40,8 @@ def next_lines(workflow: Object, *, verbose: bool = True) -> list[Text]:
     """Return the run's advice. Unless `verbose`, it does not repeat the error that the failed step has shown."""
     entries = next_of(workflow)
     if not verbose and phase_of(workflow) != "Succeeded":
+        if {each.code for each in failures_of(nodes_of(workflow).values())} == {BadParameters.exit_code}:
+            entries = [each for each in entries if each.runbook != "check-cluster"]
         cause = " ".join(cause_of(workflow).split())
         entries = [
             replace(each, reason="The run failed.") if each.reason[:_COMPARED_CHARACTERS] in cause else each
@@ -38,16 +52,25 @@ def next_lines(workflow: Object, *, verbose: bool = True) -> list[Text]:
     return [Text("Next:", "bold"), *map(Text, lines)] if lines else []
 
 
+def is_listed(workflow: Object, refusal: str) -> bool:
+    """Return whether the run's summary or plan lists the reasons that a step's message gives."""
+    outputs = outputs_of(workflow)
+    text = " ".join(f"{outputs.get('summary', '')} {outputs.get('plan', '')}".split())
+    reasons = refusal.partition(": ")[2]
+    return bool(reasons) and reasons[:_COMPARED_CHARACTERS].rstrip(".") in text
+
+
 def result(workflow: Object) -> list[Text]:
     """Return the result in words, then the other outputs with their units, the report's command, and the advice."""
-    hidden = (*FOR_PROGRAMS, advice.NEXT, "report", "health-level")
+    hidden = {*FOR_PROGRAMS, advice.NEXT, *_ONLY_VERBOSE}
     outputs = {name: value for name, value in outputs_of(workflow).items() if value and name not in hidden}
-    verdict = outputs.pop("verdict", "")
+    verdict, summary, plan = (outputs.pop(name, "") for name in ("verdict", "summary", "plan"))
     words = [Text(f"Verdict: {verdict}", STYLES.get(verdict, "bold"))] if verdict else []
-    for text in filter(None, (outputs.pop(name, "") for name in _TEXTS)):
-        # A text of several lines is already laid out, and may contain commands.
-        words += map(Text, text.splitlines() if "\n" in text else wrapped(text))
-    figures = sorted(_with_unit(name, value) for name, value in outputs.items())
+    sentence = result_sentence(workflow)
+    is_carried_out = bool(summary) and phase_of(workflow) == "Succeeded" and not is_dry_run(workflow)
+    texts = [sentence] if sentence else [summary, "" if is_carried_out else plan]
+    words += [Text(line) for text in dict.fromkeys(texts) for line in fitted(text, indent=2 if "\n" in text else 0)]
+    figures = sorted(_with_unit(name, value) for name, value in outputs.items() if _is_news(name, value, sentence))
     width = max((len(name) for name, _ in figures), default=0) + 2
     table = [Text(line, "dim") for name, value in figures for line in _figure(name.ljust(width), value)]
     meta = workflow["metadata"]
@@ -57,8 +80,14 @@ def result(workflow: Object) -> list[Text]:
     return [line for block in blocks if block for line in (Text(), *block)]
 
 
+def _is_news(name: str, value: str, sentence: str) -> bool:
+    is_zero = value in ("0", "0.0") and name != "lost-writes"
+    is_said = bool(sentence) and name in _IN_SENTENCES
+    return not (is_zero or is_said)
+
+
 def _figure(name: str, value: str) -> list[str]:
-    return [name.rstrip(), *value.splitlines()] if "\n" in value else wrapped(value, name, indent=len(name))
+    return [name.rstrip(), *fitted(value)] if "\n" in value else fitted(value, name, indent=len(name))
 
 
 def _with_unit(name: str, value: str) -> tuple[str, str]:
@@ -70,5 +99,5 @@ def _with_unit(name: str, value: str) -> tuple[str, str]:
             return others or "size", format_bytes(int(value))
         if "per" not in words and "seconds" in words:
             seconds = float(value)
-            return others or "duration", compact_duration(seconds) if seconds >= 60 else f"{seconds:g} s"
+            return others or "duration", compact_duration(seconds) if seconds >= 60 else f"{seconds:.3g} s"
     return " ".join(words), value

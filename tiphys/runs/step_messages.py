@@ -13,7 +13,7 @@ from steps.clients.kube.pods import backoff_reason
 from steps.core.report.text import WIDTH
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import ToolError, Unreachable
-from tiphys.runs.log_lines import StepMessage, error_in, newest, percent_in, warnings_in
+from tiphys.runs.log_lines import StepMessage, error_in, newest, warnings_in
 from tiphys.runs.nodes import Row, outputs_of, rows, waits_for
 
 ASK_SECONDS = 2.0
@@ -36,13 +36,11 @@ class StepMessages:
     Attributes:
         latest: The latest log message of each running step.
         errors: The error message of each step that has failed or whose pod cannot start.
-        percents: The progress that goes with each message in `latest`, if it has any.
     """
 
     cluster: Cluster
     latest: dict[str, StepMessage] = field(default_factory=dict)
     errors: dict[str, str] = field(default_factory=dict)
-    percents: dict[str, float | None] = field(default_factory=dict, init=False)
     _notices: dict[str, bool] = field(default_factory=dict, init=False)
     _ended: set[str] = field(default_factory=set, init=False)
     _last_read: dict[str, float] = field(default_factory=dict, init=False)
@@ -64,7 +62,7 @@ class StepMessages:
                 self.errors.pop(key, None)
                 lines = self._log(row, RECENT_LINES)
                 if message := newest(lines):
-                    self.latest[key], self.percents[key] = message, percent_in(lines)
+                    self.latest[key] = message
                 for warning in warnings_in(lines):
                     self._notices.setdefault(fill(f"Warning: {warning}", WIDTH, break_long_words=False), False)
             elif row.phase == "Pending" and row.message in UNINFORMATIVE and self._is_due(key):

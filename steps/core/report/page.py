@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -41,10 +42,19 @@ def _environment(folder: Path) -> jinja2.Environment:
     """Return the environment for the templates in `folder`. It compiles a template again only if the file changes."""
     import jinja2
 
-    return jinja2.Environment(
+    environment = jinja2.Environment(
         loader=jinja2.FileSystemLoader([folder, Path(__file__).parent]),
         autoescape=True,
         undefined=jinja2.StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
     )
+    environment.filters["commands_as_code"] = _commands_as_code
+    return environment
+
+
+def _commands_as_code(text: str) -> str:
+    """Escape a message, and set the commands that it has in backticks as code."""
+    from markupsafe import Markup, escape
+
+    return Markup(re.sub(r"`((?:tiphys|kubectl) [^`]*)`", r"<code>\1</code>", escape(text)))

@@ -72,6 +72,6 @@ def wrapped(text: str, prefix: str = "", *, indent: int = 2, width: int = WIDTH)
 def numbered(items: Iterable[str], width: int = WIDTH) -> list[str]:
     """Format items as a numbered list, wrapped for a terminal."""
     lines: list[str] = []
-    for number, item in enumerate(items, start=1):
+    for number, item in enumerate(filter(None, items), start=1):
         lines += wrapped(item, f"{number:>3}. ", indent=5, width=width)
     return lines

@@ -117,7 +117,8 @@ def write_reports(
     problems = [(cluster.name, finding) for cluster in examined for finding in cluster.of(CRITICAL, WARNING)]
     problems += missing
     causes = {finding.check for cluster in examined for finding in cluster.inspection.diagnosis.causes}
-    problems.sort(key=lambda pair: (pair[1].check not in causes, pair[1].severity != CRITICAL))
+    less_urgent = {cluster.name for cluster in examined if cluster.health != CRITICAL}
+    problems.sort(key=lambda pair: (pair[0] in less_urgent, pair[1].check not in causes, pair[1].severity != CRITICAL))
     worst = health([finding for _, finding in problems])
     outputs = CheckClusterOutputs(
         health=worst,
@@ -141,7 +142,7 @@ def write_reports(
         cluster_metrics=cluster_metrics(examined, missing, unchecked or {}),
         checked_at=listed_at or int(checked_at.timestamp()),
     )
-    incidents_first = sorted(examined, key=lambda one: not one.inspection.diagnosis.advice)
+    incidents_first = sorted(examined, key=lambda one: (one.name in less_urgent, not one.inspection.diagnosis.advice))
     advice.offer(*(each for one in incidents_first for each in one.next))
     advice.offer(*(each for name, finding in missing for each in advice_of(name, [finding])))
     error = failure(problems, fail_on)

@@ -10,7 +10,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, Finding, health
+from steps.cluster.health.finding import CRITICAL, OK, SEVERITIES, UNKNOWN, WARNING, Finding, health
 from steps.cluster.health.servers import Server
 from steps.core.report import page
 from steps.core.report.junit import Suite
@@ -94,7 +94,7 @@ def context(examined: Sequence[CheckedCluster], at: datetime, run: str, missing:
         "sentence": sentence(examined, missing),
         "tiles": tiles(examined, missing),
         "missing": missing,
-        "examined": examined,
+        "examined": sorted(examined, key=lambda cluster: -SEVERITIES.index(cluster.health)),
         "titles": {CRITICAL: "Critical", WARNING: "Warnings", UNKNOWN: "Not checked", OK: "Passed"},
         "order": (CRITICAL, WARNING, UNKNOWN),
         "marks": MARKS,

@@ -16,6 +16,7 @@ from steps.clients.kube.quantities import amount
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.kube.workflows import suspended_nodes
 from steps.cluster import client
+from steps.cluster.health.finding import CRITICAL
 from steps.cluster.health.outage import OVERDUE_MINUTES
 from steps.cluster.policy.auto_repair import AUTO_REPAIR, REPAIR, RESIZE, RepairPolicy
 from steps.cluster.policy.declared import with_declared
@@ -98,7 +99,9 @@ class AutoRepair:
             may_clear = first.is_wait or (first.manual and elapsed < settling)
             if not (may_clear or 0 <= elapsed - since < options.operator_seconds):
                 break
-            log("condition-unmet", goal="the cluster recovers by itself", missing=first.reason)
+            # The reason for a repair lists its actions, and an automatic repair may not take all of them.
+            state = "; ".join(each.seen for each in checked.of(CRITICAL)[:1]) if first.runbook == REPAIR else ""
+            log("condition-unmet", goal="the cluster recovers by itself", missing=state or first.reason)
         return checked.next
 
     def _refusal(self, entry: Advice) -> str:

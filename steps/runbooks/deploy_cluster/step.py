@@ -44,8 +44,11 @@ from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import Refused, Temporary
 from steps.core.log import log
 from steps.core.polling import now, poll_until
+from steps.core.report.text import counted, sentence
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.deploy_cluster.runbook import RUNBOOK
+
+_EFFECTS = {"created": "was created", "changed": "was changed", "unchanged": "needed no change"}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -193,9 +196,10 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs]):
         primary = self.ready.topology.primary
         if self.old.pods and primary:
             revoke_foreign_access(self.kube, self.cluster, primary.address, self.credentials)
-        summary = f"{self.cluster}: {self.result.change}"
+        size = f"{counted(self.options.servers, 'server')} and {counted(self.options.routers, 'Router')}"
+        summary = f"The cluster {self.cluster} {_EFFECTS[self.result.change]}, and is ready with {size}."
         if used := self.leftover or [claim_of(pod) for pod in self.old.adopted]:
-            summary += f"; {describe_old_data(self.cluster, used)}"
+            summary += f" {sentence(describe_old_data(self.cluster, used))}"
         self.result = replace(
             self.result,
             primary=primary.pod if primary else "",

@@ -95,6 +95,8 @@ _TEXTS = {
 }
 """The description and the advice for each cause."""
 
+_ABOUT_SEVERAL = {Kind.POD_DELETED: "The pods {pods} were deleted"}
+
 
 def clock(at: datetime, now: datetime) -> str:
     """Format a time in UTC. Include the date if it differs from the date of `now`."""
@@ -116,10 +118,10 @@ def headline(cause: Cause, evidence: Evidence) -> str:
         if cause.at:
             return f"{pods} failed{when} for an unknown reason ({cause.detail})."
         return f"{pods} did not report ONLINE, for an unknown reason." if pods else "The cause is unknown."
-    text = _TEXTS[cause.effect or cause.kind][0].format(
-        pods=pods or "a member", since=clock(evidence.since, evidence.at)
-    )
-    also = "".join(f"; also {pod}: {kind}" for pod, kind in cause.also)
+    kind = cause.effect or cause.kind
+    pattern = _ABOUT_SEVERAL[kind] if len(cause.pods) > 1 and kind in _ABOUT_SEVERAL else _TEXTS[kind][0]
+    text = pattern.format(pods=pods or "a member", since=clock(evidence.since, evidence.at))
+    also = "".join(f"; also {pod}: {other}" for pod, other in cause.also)
     if cause.kind is Kind.OWN_RUN:
         return f"{text}{when}, as part of the Tiphys run {cause.detail}{also}."
     return f"{text}{f' ({cause.detail})' if cause.detail else ''}{when}{also}."

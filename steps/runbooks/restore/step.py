@@ -37,6 +37,7 @@ from steps.cluster.join_guard_event import update_guard_events
 from steps.cluster.migration.record import require_no_move
 from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST, SCRATCH_LABEL
 from steps.core.declare import option_field, step
+from steps.core.documents import lookup
 from steps.core.errors import BadParameters, Incomplete, Refused, Temporary
 from steps.core.termination import fail_on_sigterm
 from steps.orchestration.frame.change import Plan
@@ -136,11 +137,12 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
 
     def preview(self) -> RestoreOutputs:
         """Return the outputs of a dry run, or of a run that asks for approval."""
-        text = self.show(self.plan())
+        online = lookup(self.resource, "status", "cluster", "onlineInstances") or 0
+        outputs = replace(_summary(self.backup, self.show(self.plan())), members_online=int(online))
         if not self.options.abandon:
             with suppress(NotADump):
-                return replace(_summary(self.found.name, text), left_out=self.found.left_out)
-        return _summary(self.backup, text)
+                return replace(outputs, backup=self.found.name, left_out=self.found.left_out)
+        return outputs
 
     def abandon(self) -> RestoreOutputs:
         summary = abandon_restores(self.kube, self.cluster, self.primary(), self.backup, dry_run=False)

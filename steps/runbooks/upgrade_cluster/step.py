@@ -33,7 +33,7 @@ from steps.cluster.restarts.restart_plan import (
 from steps.cluster.spec import gitops
 from steps.cluster.spec.innodbcluster import VERSION, release_of
 from steps.cluster.waiting import ClusterSnapshot, read_cluster
-from steps.core.advice import Advice, Risk
+from steps.core.advice import Advice, Risk, offer_only
 from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
@@ -150,6 +150,7 @@ def check_upgrade(options: CheckUpgradeOptions) -> CheckUpgradeOutputs:
     shared.log_obstacles(plan.findings, request.accepted)
     summary = plan.describe(dry_run=options.dry_run)
     if plan.is_done:
+        offer_only()
         return CheckUpgradeOutputs(False, False, summary)
     if options.dry_run or plan.refusals:
         # A real upgrade asks for the update in Git later, because Git must not change if the backup fails.

@@ -23,7 +23,7 @@ NUMBERS = itertools.count()
 
 
 def checked(advice):
-    critical = [SimpleNamespace(check="writes")] if ROUTER in advice else []
+    critical = [SimpleNamespace(check="writes", seen="no write")] if ROUTER in advice else []
     diagnosis = SimpleNamespace(advice=[] if critical else advice)
     inspection, health = SimpleNamespace(diagnosis=diagnosis), "critical" if advice else "ok"
     return SimpleNamespace(next=advice, of=lambda _: critical, inspection=inspection, health=health)

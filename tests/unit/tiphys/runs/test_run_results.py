@@ -10,6 +10,7 @@ from tests.help.tiphys.runs_cli import node
 from tiphys.runs.following import ChangeLines, summary, tree
 from tiphys.runs.results import result
 from tiphys.runs.step_messages import StepMessages
+from tiphys.runs.wrapping import fitted
 
 REFUSAL = "Refused: the group has no majority"
 
@@ -38,12 +39,12 @@ def test_refusal_is_shown_once_and_idle_steps_are_hidden(capsys):
     workflow = refused()
     ChangeLines(verbose=False).show(workflow, StepMessages(SimpleNamespace()))
     lines = capsys.readouterr().err
-    assert [line.split()[1] for line in lines.splitlines()] == ["change", "wf"]
+    assert [line.split()[1] for line in lines.splitlines() if line[0] != " "] == ["change", "wf"]
     Console(width=80).print(tree(workflow, {}, verbose=False))
     drawn = capsys.readouterr().out
     assert len(drawn.splitlines()) == 2
     for progress, ending in ((lines, summary(workflow, verbose=False)), (drawn, result(workflow))):
-        text = progress + "\n".join(map(str, ending))
+        text = " ".join((progress + "\n".join(map(str, ending))).split())
         assert text.count(REFUSAL) == 1 and "tiphys submit check-cluster" in text and "Correct" not in text
 
 
@@ -55,3 +56,39 @@ def test_terminal_gets_the_result_first_and_figures_with_units():
     assert lines[1] == "Verdict: PASS" and lines[2].startswith("It worked.") and max(map(len, lines)) <= 80
     assert lines[-3:] == ["downtime  1m15s", "duration  1.5 s", "size      2.9 kB"]
     assert "bytes             2919" in map(str, summary(workflow, verbose=False))
+
+
+def of_runbook(runbook, arguments, **outputs):
+    workflow = run("Succeeded", **outputs)
+    parameters = [{"name": name, "value": value} for name, value in {"cluster": "db", **arguments}.items()]
+    workflow["spec"] = {"workflowTemplateRef": {"name": runbook}, "arguments": {"parameters": parameters}}
+    return workflow
+
+
+def test_result_is_said_in_words_unless_the_run_only_planned():
+    sizes = {"servers_before": "3", "servers_after": "5", "routers_before": "1", "routers_after": "1"}
+    real, dry = (of_runbook("scale-cluster", {"dry-run": each}, plan="add 2", **sizes) for each in ("false", "Yes"))
+    assert list(map(str, result(real))) == ["", "db now has 5 servers and 1 Router. It had 3 servers and 1 Router."]
+    assert list(map(str, result(dry))) == ["", "add 2"]
+    copy = of_runbook(
+        "restore", {"create": "true"}, verdict="complete", rows="2002", backup="b", summary="It is ready."
+    )
+    assert list(map(str, result(copy)))[1:] == [
+        "Verdict: complete",
+        "Restored 2,002 rows from b into the new cluster db.",
+    ]
+
+
+def test_long_lines_are_wrapped_and_commands_stay_whole():
+    command = "tiphys submit check-cluster -n tiphys -p cluster=demo --wait"
+    lines = fitted(f"No check of this cluster has finished so far, so run `{command}` first.\n{command} {command}")
+    assert lines[1] == f"  `{command}` first." and lines[2] == f"{command} {command}"
+
+
+def test_refusal_that_the_plan_lists_is_not_repeated_in_the_steps(capsys):
+    workflow = refused()
+    workflow["status"]["outputs"]["parameters"] = [
+        {"name": "plan", "value": "Refused:\n  1. the group has no\n majority"}
+    ]
+    Console(width=80).print(tree(workflow, {}, messages={"change": REFUSAL}, verbose=False))
+    assert "majority" not in capsys.readouterr().out
