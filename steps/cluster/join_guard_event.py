@@ -32,30 +32,46 @@ _INSTALLED = (
     f" WHERE event_schema = '{EVENT.schema}' AND event_name = '{EVENT.table}' AND status = 'ENABLED'"
 )
 _RECOVERING = "FROM performance_schema.replication_group_members WHERE member_state = 'RECOVERING'"
+_GROUP = (
+    "SELECT MAX(group_name) FROM performance_schema.replication_connection_status"
+    " WHERE channel_name = 'group_replication_applier'"
+)
+_OWN_GTIDS = "COALESCE(REGEXP_SUBSTR(@@global.gtid_executed, '{group}[^,]*'), '')"
+_TAGGED = f"REGEXP_REPLACE({_OWN_GTIDS}, '^{{group}}(:[0-9-]+)*', '')"
 _BODY = f"""BEGIN
-  DECLARE recovering, protected TEXT DEFAULT '';
+  DECLARE recovering, protected, tagged, covered TEXT;
+  DECLARE ends_tagged BOOLEAN;
   DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN END;
   SET SESSION autocommit = ON, lock_wait_timeout = 1;
   IF GET_LOCK('tiphys.join_guard', 0) THEN
+    SET protected = '';
     WHILE @@global.event_scheduler = 'ON' AND NOT @@global.super_read_only
-      AND EXISTS (SELECT COUNT(*) {AS_PRIMARY})
+      AND EXISTS (SELECT COUNT(*) {AS_PRIMARY}) AND ({_GROUP}) = '{{group}}'
       AND ({_INSTALLED}) = '{{comment}}' DO
       SET recovering = (SELECT COALESCE(GROUP_CONCAT(member_id), '') {_RECOVERING});
-      IF ({LAST_CERTIFIED_SQL}) NOT LIKE '{{group}}:%:%' THEN
+      SET tagged = {_TAGGED};
+      SET ends_tagged = COALESCE(({LAST_CERTIFIED_SQL}) LIKE '{{group}}:%:%', FALSE);
+      SET covered = COALESCE(covered, IF(ends_tagged, '', tagged));
+      IF tagged = covered THEN
         SET protected = recovering;
-      ELSEIF NOT EXISTS (SELECT 1 {_RECOVERING} AND NOT LOCATE(member_id, protected))
-        AND ({LAST_CERTIFIED_SQL}) IS NOT NULL AND NOT EXISTS ({BACKUP_LOCK_SQL}) THEN
+      ELSEIF EXISTS (SELECT 1 {_RECOVERING} AND NOT LOCATE(member_id, protected)) THEN
+        SET covered = IF(ends_tagged, covered, tagged);
+      ELSEIF NOT EXISTS ({BACKUP_LOCK_SQL}) THEN
         {STATEMENT};
+        SET covered = tagged;
       END IF;
       DO SLEEP(0.05);
     END WHILE;
   END IF;
 END"""
-"""The same loop as in `join_guard`. It names its group, so a physical copy of the server does not write."""
+"""The same loop as in `join_guard`. It names its group, so a physical copy of the server does not write.
+
+It follows committed transactions, not certified ones. If the statement starts while a tagged transaction is still
+committing, an applier runs the two in parallel, and recovery can still run too far.
+"""
 
 _STATE = f"""
-SELECT (SELECT MAX(group_name) FROM performance_schema.replication_connection_status
-        WHERE channel_name = 'group_replication_applier'),
+SELECT ({_GROUP}),
   ({_INSTALLED}),
   EXISTS (SELECT 1 FROM information_schema.events
           WHERE event_schema = '{EVENT.schema}' AND event_name = '{EVENT.table}'),

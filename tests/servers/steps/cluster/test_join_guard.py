@@ -179,6 +179,27 @@ def test_event_guards_every_primary_without_a_step_and_leaves_no_trace(kube, gro
         tag(group[0])
 
 
+@contextmanager
+def slow_commits(server):
+    sql(server, "SET GLOBAL binlog_group_commit_sync_delay = 300000")
+    try:
+        yield
+    finally:
+        sql(server, "SET GLOBAL binlog_group_commit_sync_delay = 0")
+
+
+def test_event_does_not_write_while_the_tagged_transaction_is_still_committing(kube, group):
+    """An applier would otherwise run the two in parallel, and recovery would not wait for the tagged one."""
+    sql(group[0], WRITE)
+    with with_events(kube), ThreadPoolExecutor(1) as pool:
+        eventually(lambda: sql(group[0], "SELECT IS_FREE_LOCK('tiphys.join_guard')") == [(0,)])
+        with slow_commits(group[0]):
+            before, ((earlier,),) = executed(group[0]), sql(group[0], LAST_CERTIFIED_SQL)
+            pool.submit(tag, group[0])
+            eventually(lambda: (last := sql(group[0], LAST_CERTIFIED_SQL)[0][0]) != earlier and "mysqlsh" not in last)
+            assert "mysqlsh" in str(executed(group[0]) - before)
+
+
 def test_event_waits_for_a_backup_and_a_stalled_scheduler_is_started_again(kube, group):
     scheduler = "SELECT processlist_state FROM performance_schema.threads WHERE name = 'thread/sql/event_scheduler'"
     with with_events(kube), session(group[0].address, 3306, ROOT) as backup:
@@ -224,6 +245,8 @@ def test_joining_member_is_shifted_only_without_the_guard(kube, group):
     try:
         with with_events(kube):
             assert not any(reproduce(group) for _ in range(3))
+            with slow_commits(group[0]):
+                assert not any(reproduce(group) for _ in range(5))
         with guarding_joins(kube, "demo"):
             assert not any(reproduce(group) for _ in range(3))
         assert any(reproduce(group) for _ in range(8)), "this MySQL version may have fixed the bug"
