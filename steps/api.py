@@ -7,6 +7,7 @@ from steps.cluster.client import connect as connect_kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.topology import Member, Topology, read_topology
+from steps.core.advice import Advice, Risk, manual, offer, submit
 from steps.core.declare import artifact, option, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, StepError, Temporary, TimedOut
 from steps.core.log import log, progress
@@ -20,6 +21,7 @@ __all__ = [
     "EXCLUSIVE",
     "NO_LOCK",
     "REPAIR",
+    "Advice",
     "BadParameters",
     "Bucket",
     "ClusterLock",
@@ -28,6 +30,7 @@ __all__ = [
     "Kube",
     "Member",
     "Refused",
+    "Risk",
     "StepError",
     "Temporary",
     "TimedOut",
@@ -36,6 +39,8 @@ __all__ = [
     "connect_kube",
     "hold_lock",
     "log",
+    "manual",
+    "offer",
     "option",
     "outputs_folder",
     "parameter",
@@ -47,5 +52,6 @@ __all__ = [
     "root_credentials",
     "session",
     "step",
+    "submit",
     "target_options",
 ]

@@ -29,6 +29,8 @@ _offered: list[Advice | None] = []
 
 
 class Risk(StrEnum):
+    """What following a piece of advice can cost."""
+
     NONE = "none"
     DOWNTIME = "downtime"
     DATA_LOSS = "data-loss"
@@ -43,6 +45,8 @@ class Advice:
         runbook: The runbook to submit, or empty if a person must act.
         parameters: All parameters of that run, without placeholders.
         manual: What a person must do, or empty if a runbook does it.
+        waits: Whether a person would only have to wait. It is None in entries of 0.4.0, which said that in `manual`.
+        cluster: The cluster that a person must attend to, if known. A run has it in `parameters`.
     """
 
     reason: str
@@ -50,6 +54,8 @@ class Advice:
     runbook: str = ""
     parameters: Mapping[str, str] = field(default_factory=dict)
     manual: str = ""
+    waits: bool | None = field(default=None, compare=False)
+    cluster: str = field(default="", compare=False)
 
     def command(self, namespace: str, *, wrap: bool = False) -> str:
         """Return the shell command that submits the runbook. With `wrap`, its lines fit a terminal if indented."""
@@ -70,7 +76,14 @@ class Advice:
     @property
     def is_wait(self) -> bool:
         """Whether a person would only have to wait."""
-        return self.manual.startswith("Wait ")
+        return self.manual.startswith("Wait ") if self.waits is None else self.waits
+
+    def concerns(self, cluster: str) -> bool:
+        """Return whether the advice is about a cluster."""
+        if named := self.parameters.get("cluster") or self.cluster:
+            return named == cluster
+        # An entry of 0.4.0 names its cluster only in the text.
+        return self.reason.startswith(f"{cluster}: ") or f"-p cluster={cluster} " in self.manual
 
     @property
     def explanation(self) -> str:
@@ -78,8 +91,15 @@ class Advice:
         return self.reason if self.risk is Risk.NONE else f"{self.reason} Risk: {self.risk.replace('-', ' ')}."
 
     def as_json(self) -> dict[str, Any]:
-        run = {"runbook": self.runbook, "parameters": dict(self.parameters)}
-        return {"reason": self.reason, "risk": self.risk.value, **(run if self.runbook else {"manual": self.manual})}
+        entry: dict[str, Any] = {"reason": self.reason, "risk": self.risk.value}
+        if self.runbook:
+            return entry | {"runbook": self.runbook, "parameters": dict(self.parameters)}
+        entry["manual"] = self.manual
+        if self.waits:
+            entry["waits"] = True
+        if self.cluster:
+            entry["cluster"] = self.cluster
+        return entry
 
 
 def submit(runbook: str, reason: str, risk: Risk = Risk.NONE, /, **parameters: object) -> Advice:

@@ -10,6 +10,7 @@ import re
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
+from typing import NamedTuple
 
 import mysql.connector
 
@@ -83,56 +84,95 @@ class Accounts:
         return [f"{text}: {join_names(names, 50)}." for text, names in self.notes.items()]
 
 
+class _User(NamedTuple):
+    is_open: bool
+    plugin: str
+    has_two_passwords: bool
+
+
 def choose_accounts(source: Connection, target: Connection, move: Move) -> Accounts:
     """Decide what happens to each account of the source, without changing anything."""
-    users = {(user, host): rest for user, host, *rest in query(source, _USERS)}
-    own = {(user, host): is_open for user, host, is_open, *_ in query(target, _USERS)}
-    own = {account: is_open for account, is_open in own.items() if account not in pairs(move.accounts)}
-    login, root = (query(each, "SELECT CURRENT_USER()")[0][0].rpartition("@")[0] for each in (source, target))
-    names = unmanaged_users({user for user, _ in users}) - {login, root}
-    copied = [account for account in users if account[0] in names and account not in own]
-    needed = {definer for schema, definer in query(source, _DEFINERS) if Schemas.of(move).schema(schema)}
-    needed |= set(map("@".join, copied))
-    roles = query(source, ROLES)
-    while more := {role for role, grantee in roles if grantee in needed} - needed:
-        needed |= more
+    users = _read_users(source)
+    created_by_move = pairs(move.accounts)
+    own = {account: user for account, user in _read_users(target).items() if account not in created_by_move}
+    root = _current_user(target)
+    application_names = unmanaged_users({name for name, _ in users}) - {_current_user(source), root}
+    copied = [account for account in users if account[0] in application_names and account not in own]
+    needed = _with_definers_and_roles(source, move, copied)
 
-    result, settings = Accounts(), read_settings(target)
-    for account, is_open in own.items():
-        if account[0] in names and (is_open or account in pairs(move.unlock)):
+    result = Accounts()
+    for account, user in own.items():
+        was_locked_by_move = account in pairs(move.unlock)
+        if account[0] in application_names and (user.is_open or was_locked_by_move):
             result.unlock.append(account)
-        elif is_open and account[0] != root and not is_internal(account[0]):
+        elif user.is_open and account[0] != root and not is_internal(account[0]):
             result.note("Accounts of the cluster that are not locked during the move", account)
+    settings = read_settings(target)
     definitions = _definitions(source, [account for account in users if "@".join(account) in needed])
-    for account, (is_open, plugin, has_two_passwords) in users.items():
-        name, sql = "@".join(account), ddl_writer.sql_account(account)
-        if account[0].startswith("mysql.") and account in own:
+    for account, user in users.items():
+        if account in own:
+            if not account[0].startswith("mysql."):  # Every server has those.
+                result.note("Accounts that the cluster keeps as its own", account)
             continue
-        if account in own or name not in needed:
-            result.note(
-                "Accounts that the cluster keeps as its own" if account in own else "Accounts left out", account
-            )
+        if "@".join(account) not in needed:
+            result.note("Accounts left out", account)
             continue
         create, *grants = definitions[account]
-        if account not in copied or (not is_open and plugin not in settings.plugins):
+        has_plugin = user.plugin in settings.plugins
+        needs_password = account in copied and (user.is_open or has_plugin)
+        if not needs_password:
             result.note("Definers and roles that stay locked, without their passwords", account)
-            create, grants = f"CREATE USER {sql} {_RANDOM}", [g for g in grants if not g.startswith("GRANT PROXY ")]
-            if account[0] in (root, "") and account[1] != "localhost":
-                result.obstacles.append(f"the definer {name} would hide other accounts: give its objects another one")
-        elif plugin not in settings.plugins:
-            result.obstacles.append(
-                f"the cluster lacks the plugin {plugin} of {name}: enable it, or change the account on the source "
-                f"with ALTER USER {sql} IDENTIFIED WITH caching_sha2_password BY and its password"
-            )
-        elif has_two_passwords:
-            result.obstacles.append(
-                f"the old password of {name} cannot be copied: if no client uses it, run on the source: "
-                f"ALTER USER {sql} DISCARD OLD PASSWORD"
-            )
-        elif is_open:
+            create = f"CREATE USER {ddl_writer.sql_account(account)} {_RANDOM}"
+            grants = [each for each in grants if not each.startswith("GRANT PROXY ")]
+            result.obstacles += _hiding_obstacles(account, root)
+        elif obstacle := _password_obstacle(account, user, has_plugin=has_plugin):
+            result.obstacles.append(obstacle)
+        elif user.is_open:
             result.unlock.append(account)
         result.wanted[account] = [create, *(_for_target(each, settings.privileges, result, account) for each in grants)]
     return result
+
+
+def _read_users(connection: Connection) -> dict[Account, _User]:
+    return {(name, host): _User(*values) for name, host, *values in query(connection, _USERS)}
+
+
+def _current_user(connection: Connection) -> str:
+    return str(query(connection, "SELECT CURRENT_USER()")[0][0]).rpartition("@")[0]
+
+
+def _with_definers_and_roles(source: Connection, move: Move, accounts: list[Account]) -> set[str]:
+    """Return `accounts`, the definers of the moved objects, and all of their roles, each as ``user@host``."""
+    needed = {definer for schema, definer in query(source, _DEFINERS) if Schemas.of(move).schema(schema)}
+    needed |= set(map("@".join, accounts))
+    roles = query(source, ROLES)
+    while more := {role for role, grantee in roles if grantee in needed} - needed:
+        needed |= more
+    return needed
+
+
+def _hiding_obstacles(account: Account, root: str) -> list[str]:
+    """MySQL prefers the account with the most specific host, so logins could match a locked definer."""
+    name, host = account
+    if name in (root, "") and host != "localhost":
+        return [f"the definer {name}@{host} would hide other accounts: give its objects another one"]
+    return []
+
+
+def _password_obstacle(account: Account, user: _User, *, has_plugin: bool) -> str:
+    name = "@".join(account)
+    alter = f"ALTER USER {ddl_writer.sql_account(account)}"
+    if not has_plugin:
+        return (
+            f"the cluster lacks the plugin {user.plugin} of {name}: enable it, or change the account on the source "
+            f"with {alter} IDENTIFIED WITH caching_sha2_password BY and its password"
+        )
+    if user.has_two_passwords:
+        return (
+            f"the old password of {name} cannot be copied: if no client uses it, run on the source: "
+            f"{alter} DISCARD OLD PASSWORD"
+        )
+    return ""
 
 
 def unmanaged_users(names: set[str]) -> set[str]:

@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from steps.core.advice import Advice, Risk, manual
+from steps.core.advice import Advice, Risk
 from steps.core.report.text import capitalized, join_names, sentence
 
 OK, UNKNOWN, WARNING, CRITICAL = "ok", "unknown", "warning", "critical"
@@ -25,6 +25,7 @@ class Finding:
         means: Impact on the cluster's users. It is empty if the check passed.
         run: Recommended action. It is empty if the check passed, and is rendered from `advice` if that is given.
         advice: The recommended actions as data, best first. The default is `run`, as something that a person must do.
+        waits: Whether `run` only asks a person to wait.
     """
 
     check: str
@@ -33,6 +34,7 @@ class Finding:
     means: str = ""
     run: str = ""
     advice: Sequence[Advice] = ()
+    waits: bool = False
 
     def __post_init__(self) -> None:
         if self.advice and not self.run:
@@ -45,7 +47,7 @@ class Finding:
         return replace(self, run=f"{self.run} -n {namespace}") if _UNSCOPED.search(self.run) else self
 
     def as_json(self) -> dict[str, str]:
-        return {name: value for name, value in vars(self).items() if name != "advice"}
+        return {name: value for name, value in vars(self).items() if name not in ("advice", "waits")}
 
 
 def _as_text(advice: Advice, namespace: str) -> str:
@@ -55,11 +57,12 @@ def _as_text(advice: Advice, namespace: str) -> str:
 
 def advice_of(cluster: str, findings: Sequence[Finding]) -> list[Advice]:
     """Return the advice of all findings, in their order."""
-    return [
-        advice
-        for each in findings
-        for advice in each.advice or [manual(capitalized(each.run), f"{cluster}: {each.seen}. {sentence(each.means)}")]
-    ]
+    return [advice for each in findings for advice in each.advice or [_for_a_person(cluster, each)]]
+
+
+def _for_a_person(cluster: str, finding: Finding) -> Advice:
+    reason = f"{cluster}: {finding.seen}. {sentence(finding.means)}"
+    return Advice(reason=reason, manual=capitalized(finding.run), waits=finding.waits, cluster=cluster)
 
 
 def unknown(check: str, why: str, run: str = "") -> Finding:

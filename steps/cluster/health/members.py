@@ -34,6 +34,7 @@ def judge_members(facts: Facts) -> list[Finding]:
                 topology.summary() + (f" ({reasons})" if reasons else ""),
                 "; ".join(["the group has no quorum, so the cluster cannot accept writes", *facts.outage.obstacles]),
                 facts.outage.advice(facts.name),
+                waits=not (facts.outage.obstacles or facts.outage.is_unconfirmed),
             )
         ]
     findings = [Finding("quorum", OK, topology.summary())]

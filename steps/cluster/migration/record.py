@@ -83,6 +83,11 @@ class Move:
     def is_cutting_over(self) -> bool:
         return self.phase in (Phase.FREEZING, Phase.REVERTING, Phase.OPENING)
 
+    @property
+    def has_cut_over(self) -> bool:
+        """Whether a cut-over has opened the cluster. A move that ends in any other way records no downtime."""
+        return self.downtime != 0
+
     def advice(self, reason: str) -> Advice:
         """Return the advice to continue the move."""
         if self.is_cutting_over:
@@ -93,7 +98,7 @@ class Move:
         action, sql = "As an administrator of the source, run", f"DROP USER {self.login};"
         if self.read_only:  # read_only stays on meanwhile.
             sql = f"SET GLOBAL super_read_only = OFF;\n{sql}\nSET GLOBAL super_read_only = ON;"
-        elif self.downtime:
+        elif self.has_cut_over:
             action = "After the last application has left the source, delete it, or make it writable and run"
         return [
             manual(f"{action}:\n{sql}", "The move no longer needs its account."),

@@ -12,14 +12,20 @@ from steps.cluster.repair.lockout import LOCK_TIMEOUT
 from steps.cluster.repair.state import Survey
 from steps.cluster.resource import Cluster
 from steps.cluster.secret_advice import disagreement_advice
-from steps.core.advice import Advice, check_cluster, manual, submit
+from steps.core.advice import Advice, check_cluster, submit
 from steps.core.report.text import counted, join_names
 
 
 def then_check(action: str, reason: str, cluster: str, namespace: str, *commands: str) -> Advice:
     """Return advice for a person, which ends with the command that diagnoses the cluster again."""
     check = check_cluster(cluster).command(namespace)
-    return manual("\n".join([f"{action}, then check the cluster again:", *commands, check]), reason)
+    text = "\n".join([f"{action}, then check the cluster again:", *commands, check])
+    return Advice(reason=reason, manual=text, waits=False, cluster=cluster)
+
+
+def wait_then_check(action: str, reason: str, cluster: str, namespace: str) -> Advice:
+    """Like :func:`then_check`, for a state that ends by itself. `auto-repair` waits for that too."""
+    return replace(then_check(action, reason, cluster, namespace), waits=True)
 
 
 def rejected_secret(cluster: Cluster, login: Login) -> list[Finding]:
@@ -46,11 +52,13 @@ def blocked_primary(survey: Survey, namespace: str) -> list[Finding]:
             check, seen = "read lock", f"the primary {pod} has a global read lock"
         else:
             continue
-        action, commands = "Wait for it without restarting the server", []
+        reason = f"Writes wait, because {seen}."
         if status.lock_holders:
             action = "End the sessions that hold the locks, which rolls back their open transactions"
-            commands = [sql_command(namespace, pod, "; ".join(f"KILL {each}" for each in status.lock_holders))]
-        advice = then_check(action, f"Writes wait, because {seen}.", survey.cluster, namespace, *commands)
+            command = sql_command(namespace, pod, "; ".join(f"KILL {each}" for each in status.lock_holders))
+            advice = then_check(action, reason, survey.cluster, namespace, command)
+        else:
+            advice = wait_then_check("Wait for it without restarting the server", reason, survey.cluster, namespace)
         findings.append(Finding(check, CRITICAL, seen, "the statements of applications wait", advice=[advice]))
     return findings
 
@@ -75,7 +83,7 @@ def clones(survey: Survey, namespace: str) -> list[Finding]:
     findings = []
     for pod in (pod for pod, status in survey.servers.items() if status.is_cloning):
         seen = f"{pod} is receiving a clone"
-        advice = then_check("Wait until it has restarted and joined", f"{seen}.", survey.cluster, namespace)
+        advice = wait_then_check("Wait until it has restarted and joined", f"{seen}.", survey.cluster, namespace)
         findings.append(Finding("clone", WARNING, seen, "an interruption starts the copy again", advice=[advice]))
     return findings
 

@@ -11,7 +11,7 @@ from steps.cluster.repair.plan import Action, Kind, Outsider, Plan, Request, mak
 from steps.cluster.repair.state import Survey
 from steps.core.advice import Advice, Risk, check_cluster, manual, submit
 from steps.core.report.text import join_names, sentence
-from steps.orchestration.diagnosis.causes import then_check
+from steps.orchestration.diagnosis.causes import then_check, wait_then_check
 from steps.orchestration.diagnosis.resources import Resources
 
 
@@ -98,11 +98,11 @@ def outsider_advice(survey: Survey, plan: Plan, resources: Resources, namespace:
             return [submit("reap-once", f"The operator refuses {each.pod} until the channel of the move is removed.")]
         is_new = status.uptime < 60 * OVERDUE_MINUTES and each.pod not in replaced(survey, plan.source)
         if survey.pods[each.pod].terminating or (is_new and not (each.accept and status.registered)):
-            return [then_check("Wait for the operator", reason, survey.cluster, namespace)]
+            return [wait_then_check("Wait for the operator", reason, survey.cluster, namespace)]
         return [rebuild_advice(survey.cluster, each)]
     if joining := [pod for pod, status in survey.servers.items() if status.state == "RECOVERING"]:
         reason = f"{join_names(joining)} is catching up with the group."
-        return [then_check("Wait until it is ONLINE", reason, survey.cluster, namespace)]
+        return [wait_then_check("Wait until it is ONLINE", reason, survey.cluster, namespace)]
     return []
 
 
@@ -118,7 +118,7 @@ def _wait_or_bring_back(survey: Survey, pods: list[str], resources: Resources, n
         return [check_cluster(survey.cluster, f"{join_names(sorted(resources.unexplained))} has stopped.")]
     if starting := [pod for pod in pods if pod not in resources.absent]:
         reason = f"{join_names(starting)} is restarting."
-        return [then_check(f"Wait up to {OVERDUE_MINUTES} minutes for it", reason, survey.cluster, namespace)]
+        return [wait_then_check(f"Wait up to {OVERDUE_MINUTES} minutes for it", reason, survey.cluster, namespace)]
     reasons = [resources.absent[pod] for pod in pods if pod not in resources.damaged]
     action = "Remove that cause without deleting a volume"
     return [then_check(action, f"{'; '.join(reasons)}.", survey.cluster, namespace)] if reasons else []

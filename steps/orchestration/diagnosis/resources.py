@@ -17,7 +17,7 @@ from steps.cluster.health.finding import CRITICAL, WARNING, Finding
 from steps.cluster.health.outage import DAMAGED, DISK_FULL, is_on_lost_node, why_absent
 from steps.cluster.health.read_volumes import read_volumes
 from steps.cluster.health.servers import Server
-from steps.cluster.health.storage import DISK_IMPACT, resize_advice
+from steps.cluster.health.storage import DISK_IMPACT, Volume, resize_advice
 from steps.cluster.locks import cluster_lock
 from steps.cluster.operator.resources import server_resources, spec_resources
 from steps.cluster.policy.declared import with_declared
@@ -63,59 +63,117 @@ class Resources:
 
 
 def read_resources(kube: Kube, cluster: Cluster, credentials: Credentials, survey: Survey) -> Resources:
-    found, now, pods = Resources(), datetime.now(UTC), kube.servers(cluster.name)
-    servers = [Server(pod, now, settings={"datadir": status.datadir}) for pod, status in survey.servers.items()]
-    # A full volume can block the survey's queries, so df also runs where they got no response.
-    silent = [pod for pod in pods if name_of(pod) in survey.absent and has_condition(pod, "ContainersReady")]
-    servers += [Server(name_of(pod), now) for pod in silent if not is_on_lost_node(pod)]
-    volumes = read_volumes(kube, pods, servers)
-    if full := [each for each in volumes if each.disk_bytes and each.disk_bytes - each.used_bytes < FREE_BYTES]:
-        for each in with_remedies(kube, with_declared(kube, cluster), credentials, full):
-            seen = f"the volume of {each.pod} is full"
-            found.exhausted[each.pod] = Finding("disk", CRITICAL, seen, DISK_IMPACT, advice=each.advice)
-    found.deleted_claims = [each.pod for each in volumes if each.claim_deleted]
-    found.absent |= {name: f"the pod {name} does not exist" for name, pod in survey.pods.items() if not pod.uid}
+    now = datetime.now(UTC)
+    pods = kube.servers(cluster.name)
+    volumes = read_volumes(kube, pods, _measurable_servers(survey, pods, now))
+    found = Resources(
+        exhausted=_full_volumes(kube, cluster, credentials, volumes),
+        deleted_claims=[each.pod for each in volumes if each.claim_deleted],
+        absent={name: f"the pod {name} does not exist" for name, pod in survey.pods.items() if not pod.uid},
+    )
     for pod, volume in zip(pods, volumes, strict=True):
-        name, status = name_of(pod), survey.servers.get(name_of(pod))
-        container = next((c for c in lookup(pod, "status", "containerStatuses") or [] if c["name"] == CONTAINER), None)
-        exited = lookup(container, "state", "terminated")
-        ended = exited or lookup(container, "lastState", "terminated") or {}
-        is_recent = now - (parse_time(ended.get("finishedAt")) or now) < RECENT
-        if ended.get("reason") == "OOMKilled" and is_recent:
+        name = name_of(pod)
+        status = survey.servers.get(name)
+        is_outside_group = status is None or status.state != "ONLINE"
+        log = _read_server_log(kube, pod, now, is_needed=is_outside_group and not is_on_lost_node(pod))
+        if log.last_exit.get("reason") == "OOMKilled":
             if status:
                 found.warnings.append(_out_of_memory(cluster, pod, WARNING))
             else:
                 found.exhausted[name] = _out_of_memory(cluster, pod, CRITICAL)
-        is_outside = not (status and status.state == "ONLINE") and not is_on_lost_node(pod)
-        errors = _errors(kube, name, previous=not exited) if is_outside and ended and is_recent else []
-        current = _errors(kube, name, previous=False) if is_outside and container else []
-        if any(map(_CONFLICT.search, [*(errors or ()), *(current or ())])):
+        if log.has_conflict:
             found.conflicting.append(name)
-        if status:
-            if status.waits_for_space and not volume.disk_bytes:
-                seen = f"a commit on {name} waits for disk space"
-                advice = [check_cluster(cluster.name, f"The volume of {name} is full. The check finds what frees it.")]
-                found.exhausted[name] = Finding("disk", CRITICAL, seen, DISK_IMPACT, advice=advice)
-            continue
-        if errors is None or (errors and not volume.claimed_bytes):
-            found.unexplained.add(name)
-        errors = errors if errors and ended.get("exitCode") and name not in found.unexplained else []
-        is_damaged = any(map(DAMAGED.search, errors))
-        if reason := why_absent(pod, now, "InnoDB cannot read its data files" if is_damaged else ""):
-            found.absent[name] = reason
-        if any(map(DISK_FULL.search, errors)):
-            seen = f"{name} has stopped, because its volume is full"
-            advice = [resize_advice(cluster.name, f"{seen}.", volume.claimed_bytes, volume.claimed_bytes)]
-            found.exhausted[name] = Finding("disk", CRITICAL, seen, "it starts again once it has space", advice=advice)
-        elif is_damaged and reason:
-            found.damaged.add(name)
+        if status is None:
+            _explain_absence(found, cluster, pod, volume, log, now)
+        elif status.waits_for_space and not volume.disk_bytes:
+            # The volume's size is unknown if this step may not run df. check-cluster may.
+            seen = f"a commit on {name} waits for disk space"
+            advice = [check_cluster(cluster.name, f"The volume of {name} is full. The check finds what frees it.")]
+            found.exhausted[name] = Finding("disk", CRITICAL, seen, DISK_IMPACT, advice=advice)
+    found.warnings += _unfinished_memory_change(cluster, pods)
+    return found
+
+
+@dataclass(frozen=True)
+class _ServerLog:
+    """What Kubernetes knows about a server's container.
+
+    Attributes:
+        last_exit: The state of the container that ended within `RECENT`, or nothing.
+        errors: The errors at the end of that container's log, or None if the step may not read it.
+        has_conflict: Whether that log or the current one reports a conflict between transactions.
+    """
+
+    last_exit: Object
+    errors: list[str] | None
+    has_conflict: bool
+
+
+def _measurable_servers(survey: Survey, pods: list[Object], now: datetime) -> list[Server]:
+    servers = [Server(pod, now, settings={"datadir": status.datadir}) for pod, status in survey.servers.items()]
+    # A full volume can block the survey's queries, so df also runs where they got no response.
+    silent = [pod for pod in pods if name_of(pod) in survey.absent and has_condition(pod, "ContainersReady")]
+    return servers + [Server(name_of(pod), now) for pod in silent if not is_on_lost_node(pod)]
+
+
+def _full_volumes(kube: Kube, cluster: Cluster, credentials: Credentials, volumes: list[Volume]) -> dict[str, Finding]:
+    full = [each for each in volumes if each.disk_bytes and each.disk_bytes - each.used_bytes < FREE_BYTES]
+    if not full:
+        return {}
+    return {
+        each.pod: Finding("disk", CRITICAL, f"the volume of {each.pod} is full", DISK_IMPACT, advice=each.advice)
+        for each in with_remedies(kube, with_declared(kube, cluster), credentials, full)
+    }
+
+
+def _read_server_log(kube: Kube, pod: Object, now: datetime, *, is_needed: bool) -> _ServerLog:
+    containers = lookup(pod, "status", "containerStatuses") or []
+    container = next((each for each in containers if each["name"] == CONTAINER), None)
+    current_exit = lookup(container, "state", "terminated")
+    last_exit = current_exit or lookup(container, "lastState", "terminated") or {}
+    ended_at = parse_time(last_exit.get("finishedAt")) or now
+    if now - ended_at >= RECENT:
+        last_exit = {}
+    if not is_needed or container is None:
+        return _ServerLog(last_exit, [], has_conflict=False)
+    errors = _errors(kube, name_of(pod), previous=not current_exit) if last_exit else []
+    current_errors = _errors(kube, name_of(pod), previous=False)
+    has_conflict = any(map(_CONFLICT.search, [*(errors or ()), *(current_errors or ())]))
+    return _ServerLog(last_exit, errors, has_conflict)
+
+
+def _explain_absence(
+    found: Resources, cluster: Cluster, pod: Object, volume: Volume, log: _ServerLog, now: datetime
+) -> None:
+    """Record why a server does not respond."""
+    name = name_of(pod)
+    # The advice for a full volume needs the size of its claim, which some runbooks may not read.
+    lacks_permission = log.errors is None or bool(log.errors and not volume.claimed_bytes)
+    if lacks_permission:
+        found.unexplained.add(name)
+    has_failed = bool(log.last_exit.get("exitCode"))
+    errors = (log.errors or []) if has_failed and not lacks_permission else []
+    is_damaged = any(map(DAMAGED.search, errors))
+    reason = why_absent(pod, now, "InnoDB cannot read its data files" if is_damaged else "")
+    if reason:
+        found.absent[name] = reason
+    if any(map(DISK_FULL.search, errors)):
+        seen = f"{name} has stopped, because its volume is full"
+        advice = [resize_advice(cluster.name, f"{seen}.", volume.claimed_bytes, volume.claimed_bytes)]
+        found.exhausted[name] = Finding("disk", CRITICAL, seen, "it starts again once it has space", advice=advice)
+    elif is_damaged and reason:
+        found.damaged.add(name)
+
+
+def _unfinished_memory_change(cluster: Cluster, pods: list[Object]) -> list[Finding]:
     limits = {int(amount(lookup(server_resources(pod["spec"]), "limits", "memory"))) for pod in pods}
     wanted = int(amount(lookup(spec_resources(cluster), "limits", "memory")))
-    if len(limits) > 1 and wanted == max(limits) and cluster_lock.read(cluster) is None:
-        seen = "only some servers have the memory limit of the spec"
-        advice = [_set_memory(cluster, sentence(seen), wanted)]
-        found.warnings.append(Finding("memory", WARNING, seen, "the others may be killed", advice=advice))
-    return found
+    is_partly_raised = len(limits) > 1 and wanted == max(limits)
+    if not is_partly_raised or cluster_lock.read(cluster) is not None:  # A run may still be making the change.
+        return []
+    seen = "only some servers have the memory limit of the spec"
+    advice = [_set_memory(cluster, sentence(seen), wanted)]
+    return [Finding("memory", WARNING, seen, "the others may be killed", advice=advice)]
 
 
 def _errors(kube: Kube, pod: str, *, previous: bool) -> list[str] | None:

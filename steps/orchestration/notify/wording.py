@@ -120,7 +120,7 @@ class Wording:
         fields = {"cluster": cluster, "why": joined("means"), "advice": joined("run")}
         # The text of a finding may end in the middle of its command.
         for entry in loads(run.outputs.get(NEXT, "")):
-            if entry.reason.startswith(f"{cluster}: ") or f"-p cluster={cluster} " in entry.action(""):
+            if entry.concerns(cluster):
                 fields["advice"] = self._next(entry)
                 break
         return self.message(run, f"critical/{cluster}", PROBLEM, title, f"{seen}{more}. {history}", **fields)

@@ -87,20 +87,28 @@ class AutoRepair:
 
     def _lasting_advice(self) -> list[Advice]:
         """Check the cluster until it has had time to recover by itself. Return nothing if it has no incident."""
-        options, backups, since = self.options, read_backups([self.cluster]), math.inf
+        options = self.options
+        backups = read_backups([self.cluster])
         settling = SETTLE_SECONDS if self.results else 0
+        repair_advised_at: float | None = None
         for elapsed in poll(options.wait_seconds + options.operator_seconds + settling, interval=CHECK_SECONDS):
             checked = examine(self.kube, self.cluster.name, backups)
             self.health = checked.health
             if not has_incident(checked):
                 return []
             first = checked.next[0]
-            since = min(since, elapsed) if first.runbook == REPAIR else math.inf
-            may_clear = first.is_wait or (first.manual and elapsed < settling)
-            if not (may_clear or 0 <= elapsed - since < options.operator_seconds):
+            if first.runbook != REPAIR:
+                repair_advised_at = None
+            elif repair_advised_at is None:
+                repair_advised_at = elapsed
+            operator_may_repair = (
+                repair_advised_at is not None and elapsed - repair_advised_at < options.operator_seconds
+            )
+            cure_may_take_effect = bool(first.manual) and elapsed < settling
+            if not (first.is_wait or operator_may_repair or cure_may_take_effect):
                 break
             # The reason for a repair lists its actions, and an automatic repair may not take all of them.
-            state = "; ".join(each.seen for each in checked.of(CRITICAL)[:1]) if first.runbook == REPAIR else ""
+            state = "; ".join(each.seen for each in checked.of(CRITICAL)[:1]) if operator_may_repair else ""
             log("condition-unmet", goal="the cluster recovers by itself", missing=state or first.reason)
         return checked.next
 

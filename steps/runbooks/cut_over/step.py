@@ -121,7 +121,7 @@ class CutOver(Change[CutOverOptions, CutOverOutputs]):
         self.since, _, text = (getattr(self.options, "compared", "") or "").partition("/")
         self.comparison = unquote(text)
         move = last_move(self.resource)
-        if not move or (move.phase == Phase.DONE and not move.downtime):
+        if not move or (move.phase == Phase.DONE and not move.has_cut_over):
             return Plan(refusals=[f"{self.cluster} does not follow a server: start a move with migrate-in"])
         self.move = move
         if move.phase == Phase.DONE:
@@ -145,17 +145,25 @@ class CutOver(Change[CutOverOptions, CutOverOutputs]):
             if plan.refusals:
                 return plan
             channel.catch_up(self.source, self.options.max_lag_seconds)
-            if not (self.since and is_untouched(channel, target, self.since)):
-                comparison = Comparison(self.source, channel, self.snapshot.topology, self.credentials)
-                started = time.monotonic()
-                if differences := comparison.run():
-                    return Plan(refusals=differences[:20], advice=[move.start_over()])
-                self.since, self.comparison = comparison.since, comparison.summary
-                # The comparison has slowed the applier, so allow time for the lag that it has caused.
-                channel.catch_up(self.source, self.options.max_lag_seconds + round(3 * (time.monotonic() - started)))
+            is_compared = bool(self.since) and is_untouched(channel, target, self.since)
+            if not is_compared and (differences := self._compare_rows(channel)):
+                return Plan(refusals=differences[:20], advice=[move.start_over()])
         if self.dry_run:
             offer(shared.resubmit(RUNBOOK.name, self.options, "The copy equals the source.", Risk.DOWNTIME))
         return plan
+
+    def _compare_rows(self, channel: Channel) -> list[str]:
+        """Return the differences between the source and the copy. If there are none, let the cluster catch up."""
+        comparison = Comparison(self.source, channel, self.snapshot.topology, self.credentials)
+        started = time.monotonic()
+        if differences := comparison.run():
+            return differences
+        self.since = comparison.since
+        self.comparison = comparison.summary
+        # The comparison has slowed the applier, so allow time for the lag that it has caused.
+        extra_seconds = round(3 * (time.monotonic() - started))
+        channel.catch_up(self.source, self.options.max_lag_seconds + extra_seconds)
+        return []
 
     def _plan_switch(self, source: Connection, target: Connection) -> Plan:
         self.accounts = choose_accounts(source, target, self.move)
@@ -200,34 +208,47 @@ class CutOver(Change[CutOverOptions, CutOverOutputs]):
 
     def _close_source(self, channel: Channel) -> Move:
         """Stop the source's writes, complete the copy, and record the point of no return."""
-        kube, target, schemas = self.kube, channel.connection, Schemas.of(self.move)
-        move = copy_accounts(kube, self.move, self.primary, self.accounts)
-        wait_until_applied(self.snapshot.topology, self.credentials, str(executed(target)))
+        # Do everything that can take long while the source still accepts writes.
+        move = copy_accounts(self.kube, self.move, self.primary, self.accounts)
+        wait_until_applied(self.snapshot.topology, self.credentials, str(executed(channel.connection)))
         channel.catch_up(self.source, self.options.max_lag_seconds)
-        if self.instruction:
+        is_frozen_by_person = bool(self.instruction)
+        if is_frozen_by_person:
             move = self._wait_for_person(move, channel)
         if not is_untouched(channel, self.primary, self.since):
             raise StepError("A client has changed the cluster's copy since the comparison.")
         with self.source.session() as source:
-            move = move if self.instruction else freeze(kube, move, source, self.workflow)
-            # This also waits briefly for XA transactions, which can commit on a read-only server.
-            writes.require_no_other_writers(source, self.options.accepted_users)
-            last = read_position(source)
-            quiet = poll(0 if query(source, "SELECT @@super_read_only")[0][0] else QUIET_SECONDS, interval=0.5)
-            if not channel.wait_for(last, self.options.max_lag_seconds):
-                raise StepError("The cluster did not apply the source's last transaction within max-lag-seconds.")
-            theirs, ours = map_in_threads(lambda connection: read_inventory(connection, schemas), [source, target])
-            if differences := compare_definitions(theirs, ours):
-                raise StepError(f"The definitions differ: {'; '.join(differences[:20])}.")
-            _raise_counters(target, theirs, ours)
-            if (accounts := choose_accounts(source, target, move)) != self.accounts:
-                self.accounts, move = accounts, copy_accounts(kube, move, self.primary, accounts)
-            for _ in quiet:
-                writes.require_no_writes(self.source, source, schemas, last)
-            if not writes.is_read_only(source, accounts, self.options.accepted_users):
-                raise StepError("Someone has made the source writable again. If it has an operator, pause that.")
-            events = sorted(event for event in theirs.enabled_events if schemas.schema(event[0]))
-            return update(kube, move, phase=Phase.OPENING, events=events)
+            if not is_frozen_by_person:
+                move = freeze(self.kube, move, source, self.workflow)
+            return self._complete_copy(move, source, channel)
+
+    def _complete_copy(self, move: Move, source: Connection, channel: Channel) -> Move:
+        """Copy what a read-only source still has. Any error here leaves a move that can be reverted."""
+        target = channel.connection
+        schemas = Schemas.of(move)
+        # This also waits briefly for XA transactions, which can commit on a read-only server.
+        writes.require_no_other_writers(source, self.options.accepted_users)
+        last = read_position(source)
+        binds_administrators = query(source, "SELECT @@super_read_only")[0][0]
+        # The quiet period starts now, so that the work below counts toward it.
+        quiet_period = poll(0 if binds_administrators else QUIET_SECONDS, interval=0.5)
+        if not channel.wait_for(last, self.options.max_lag_seconds):
+            raise StepError("The cluster did not apply the source's last transaction within max-lag-seconds.")
+        theirs, ours = map_in_threads(lambda connection: read_inventory(connection, schemas), [source, target])
+        if differences := compare_definitions(theirs, ours):
+            raise StepError(f"The definitions differ: {'; '.join(differences[:20])}.")
+        _raise_counters(target, theirs, ours)
+        accounts = choose_accounts(source, target, move)
+        if accounts != self.accounts:  # The channel does not replicate changes of accounts.
+            move = copy_accounts(self.kube, move, self.primary, accounts)
+            self.accounts = accounts
+        for _ in quiet_period:
+            writes.require_no_writes(self.source, source, schemas, last)
+        if not writes.is_read_only(source, accounts, self.options.accepted_users):
+            raise StepError("Someone has made the source writable again. If it has an operator, pause that.")
+        events = sorted(event for event in theirs.enabled_events if schemas.schema(event[0]))
+        # The point of no return: after this record, a retry or a rollback opens the cluster.
+        return update(self.kube, move, phase=Phase.OPENING, events=events)
 
     def _wait_for_person(self, move: Move, channel: Channel) -> Move:
         move = update(self.kube, move, phase=Phase.FREEZING, run=self.workflow, read_only=())
@@ -252,7 +273,7 @@ class CutOver(Change[CutOverOptions, CutOverOutputs]):
         )
 
     def outputs(self, summary: str) -> CutOverOutputs:
-        if (move := last_move(self.kube.cluster(self.cluster))) and move.downtime:
+        if (move := last_move(self.kube.cluster(self.cluster))) and move.has_cut_over:
             return report(move, self.kube.namespace, [self.comparison, *self.accounts.describe()], self.failure)
         return CutOverOutputs(0, "", summary, None)
 

@@ -17,8 +17,9 @@ pytestmark = [pytest.mark.soak, pytest.mark.both_versions, pytest.mark.timeout(2
 
 @pytest.mark.usefixtures("kubectl_on_path")
 def test_first_hour_and_rehearsal(platform, request):
-    page = (PROJECT / "docs/quickstart.md").read_text().partition("## Deploy a cluster")[2]
-    script = "\n".join(re.findall(r"^    (.*)", page, re.MULTILINE))
+    setup, _, page = (PROJECT / "docs/quickstart.md").read_text().partition("## Deploy a cluster")
+    connect = re.search(r"connect\(\) .*", setup.partition("## Setup on your own machine")[2])[0]
+    script = "\n".join([connect, *re.findall(r"^    (.*)", page, re.MULTILINE)])
     # Other scenarios use the same names, and the cluster needs a version from which it can be upgraded.
     script = script.replace("demo", "first").replace("copy", "rehearsal").replace("VERSION", find().version)
     script = script.replace("deploy-cluster", f"deploy-cluster -p version={older_version()}")

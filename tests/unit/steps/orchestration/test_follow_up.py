@@ -7,8 +7,9 @@ import pytest
 from steps.cluster import client
 from steps.cluster.policy.protection import ASKS
 from steps.cluster.resource import Cluster
-from steps.core.advice import submit
+from steps.core.advice import dumps, loads, submit
 from steps.orchestration.diagnosis import diagnose
+from steps.orchestration.diagnosis.causes import then_check, wait_then_check
 from steps.orchestration.diagnosis.follow_up import follow_up
 
 VALUES = {"namespace": "shop", "cluster": "db", "keep": "0", "dry_run": False}
@@ -47,3 +48,13 @@ def test_step_that_asks_for_approval_gives_no_advice(advised, tmp_path):
 def test_failed_diagnosis_does_not_fail_the_cure(advised, monkeypatch):
     monkeypatch.setattr(diagnose, "diagnose_cluster", lambda kube, name: 1 / 0)
     assert [each.runbook for each in follow_up("purge-binlogs", VALUES, is_refused=False)] == ["check-cluster"]
+
+
+def test_waiting_and_the_cluster_do_not_depend_on_the_wording():
+    waiting = wait_then_check("Give it a minute", "It is starting.", "db", "shop")
+    acting = then_check("Wait no longer, and free the node", "It is stuck.", "db", "shop")
+    assert waiting.is_wait and not acting.is_wait
+    (read,) = loads(dumps([waiting]))
+    assert read.is_wait and read.concerns("db") and not read.concerns("db2")
+    (old,) = loads('[{"reason": "db: it is starting.", "risk": "none", "manual": "Wait for it."}]')
+    assert old.is_wait and old.concerns("db")
