@@ -16,6 +16,7 @@ from steps.cluster.credentials import root_credentials
 from steps.cluster.join_guard_event import reconcile_guard_events
 from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.topology import executed_gtids, read_topology, server_addresses
+from steps.cluster.waiting import read_cluster
 from steps.core.errors import StepError
 from tests.help.scenarios.platform_run import UNSYNCED, start, stop, wait_for
 from tests.help.scenarios.schedules import postponed
@@ -82,6 +83,8 @@ class Site:
     def restart(self, ahead):
         """Restart everything, with one member ahead of the others. Return the new primary and whether all agree."""
         members = self.whole().members
+        # The operator cannot restart a group from a member that it has not yet added to the metadata.
+        wait_for(lambda: not read_cluster(self.kube, NAME, self.root).pending.reasons(), "the operator to finish")
         survivor = next(each for each in members if each.pod == f"{NAME}-{ahead}")
         for member in members:
             if member != survivor:
