@@ -6,14 +6,17 @@ from steps.cluster.client import Kube
 from steps.cluster.client import connect as connect_kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.record import ClusterLock
+from steps.cluster.options import RunOptions
 from steps.cluster.topology import Member, Topology, read_topology
-from steps.core.advice import Advice, Risk, manual, offer, submit
-from steps.core.declare import artifact, option, parameter, step, target_options
+from steps.core.advice import Advice, Risk, manual, offer
+from steps.core.declare import artifact, option, option_field, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, StepError, Temporary, TimedOut
 from steps.core.log import log, progress
 from steps.core.outputs import outputs_folder
 from steps.core.polling import poll
 from steps.core.runbook import BACKUP, EXCLUSIVE, NO_LOCK, REPAIR, Declaration
+from steps.core.submission import submit
+from steps.orchestration.frame.change import Change, Plan
 from steps.orchestration.rollback.custom import hold_lock
 
 __all__ = [
@@ -24,13 +27,16 @@ __all__ = [
     "Advice",
     "BadParameters",
     "Bucket",
+    "Change",
     "ClusterLock",
     "Credentials",
     "Declaration",
     "Kube",
     "Member",
+    "Plan",
     "Refused",
     "Risk",
+    "RunOptions",
     "StepError",
     "Temporary",
     "TimedOut",
@@ -42,6 +48,7 @@ __all__ = [
     "manual",
     "offer",
     "option",
+    "option_field",
     "outputs_folder",
     "parameter",
     "poll",

@@ -171,7 +171,9 @@ def _apply_changes(module: ModuleType, lines: dict[str, str]) -> None:
         name, _, member = path.partition(".")
         if name not in vars(module):
             raise ImportError(f"moved.txt lists {module.__name__}:{entry}, but {name} does not exist. Update the line.")
-        if "," in keyword:
+        if member == "*":
+            _resolve(new)(getattr(module, name))
+        elif "," in keyword:
             _wrap(module, path, _with_options, (keyword.split(","), new))
         elif keyword and ":" in new:
             _wrap(module, path, _with_converter, (keyword, new))

@@ -15,9 +15,10 @@ def naming_target(command: click.Command, name: str) -> click.Command:
     """Return a copy of the command `name` that first prints its target on stderr, if it can change something."""
 
     def run(**options: Any) -> Any:
+        verb = "Checking" if name == "doctor" else "Using"
         with suppress(Exception):  # The command itself rejects a kubeconfig or a namespace that cannot be used.
-            click.echo(f"{'Checking' if name == 'doctor' else 'Using'} {_target(name, options)}", err=True)
-        return command.callback and command.callback(**options)
+            click.echo(f"{verb} {_target(name, options)}", err=True)
+        return command.callback(**options) if command.callback else None
 
     named = copy.copy(command)
     if isinstance(named, click.Group):
@@ -36,6 +37,8 @@ def _target(name: str, options: dict[str, Any]) -> str:
     where = address(options["kubeconfig"], options["namespace"])
     context, namespace = where.context_and_namespace()
     cluster = f"local platform {where.platform.home}" if where.platform else f"context {context}"
-    # The webhook of `trigger` may belong to another cluster. Omit any credentials in its URL.
-    webhook = f", webhook {url.rpartition('@')[2]}" if (url := options.get("url")) else ""
-    return f"{cluster}, namespace {namespace}{webhook}"
+    parts = [cluster, f"namespace {namespace}"]
+    if url := options.get("url"):  # The webhook of `trigger` may belong to another cluster.
+        without_credentials = url.rpartition("@")[2]
+        parts.append(f"webhook {without_credentials}")
+    return ", ".join(parts)

@@ -15,18 +15,23 @@ before the point of no return makes the source writable again. After that point,
 """
 
 
+_FROM_PREFLIGHT = ("compared-since", "compared-summary")
+
+
 def build() -> WorkflowTemplate:
+    parameters = workflow_parameters([cut_over_preflight, cut_over])
     with runbook(
         "cut-over",
         title="Cut over",
         summary="Moves the writes from a source to its copy.",
         description=DESCRIPTION,
-        parameters=[each for each in workflow_parameters([cut_over_preflight, cut_over]) if each.name != "compared"],
+        parameters=[each for each in parameters if each.name not in ("compared", *_FROM_PREFLIGHT)],
         entrypoint="switch",
     ) as template:
         preflight, switch = (container(step, size=MOVING) for step in (cut_over_preflight, cut_over))
         approval = approval_of("Stop the source's writes and open the cluster, as the output `summary` describes?")
         with Steps(name="switch"):
             proceeds = call_preflight(cut_over_preflight, preflight, approval)
-            call(cut_over, switch, when=proceeds, values={"compared": output_of(cut_over_preflight, "compared")})
+            values = {name: output_of(cut_over_preflight, name) for name in _FROM_PREFLIGHT}
+            call(cut_over, switch, when=proceeds, values={"compared": "", **values})
     return template

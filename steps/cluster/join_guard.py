@@ -110,7 +110,8 @@ class _Guard:
         protected = {""}  # The recovering members that have been seen while the last transaction was untagged.
         while (rows := query(connection, _PRIMARY_SQL)) and not self.stopped.is_set():
             executed, group, read_only, ids = rows[0]
-            tagged, recovering = _tagged(executed, group), set((ids or "").split(","))
+            tagged = _tagged(executed, group)
+            recovering = set((ids or "").split(","))
             if covered is None:
                 # The last transaction is unknown if the primary has certified none since it joined. Assume that it is
                 # tagged, except in a minority, which may have been bootstrapped by mistake and would then diverge.
@@ -122,7 +123,8 @@ class _Guard:
             elif recovering - protected:
                 # The guard is too late for this member, which would apply the guard's own transaction twice.
                 last = query(connection, LAST_CERTIFIED_SQL)[0][0]
-                covered = tagged if last and not _tagged(last, group) else covered
+                if last and not _tagged(last, group):
+                    covered = tagged
             elif not read_only and not query(connection, BACKUP_LOCK_SQL):
                 query(connection, STATEMENT)
                 covered = tagged

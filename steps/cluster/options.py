@@ -8,12 +8,13 @@ from typing import Protocol, TypeVar
 
 import click
 
-from steps.core.advice import Advice, Risk, manual, submit
+from steps.core.advice import Advice, Risk, manual
 from steps.core.declare import TargetOptions, option, option_field
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME, Text, as_text
 from steps.core.registry import steps_of
+from steps.core.submission import submit
 
 workflow = option(
     "--workflow",

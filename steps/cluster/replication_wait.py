@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.cluster.topology import Topology, query_view
 from steps.core.errors import Temporary
 from steps.core.log import log
@@ -62,7 +63,7 @@ def _wait(host: str, member: str, credentials: Credentials, gtids: str) -> bool:
     with session(host, SERVER_PORT, credentials, what=member, read_timeout=APPLY_SECONDS + 10) as connection:
         query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
         for _ in poll(APPLY_SECONDS, interval=0):
-            if not query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, %s)", [gtids, min(2, APPLY_SECONDS)])[0][0]:
+            if wait_for_gtids(connection, gtids, min(2, APPLY_SECONDS)):
                 log("transactions-applied", member=member)
                 return True
             if any(each.state == "ERROR" for each in query_view(connection).members):

@@ -6,7 +6,8 @@ from dataclasses import replace
 
 from steps.cluster.operator import names
 from steps.cluster.resource import Cluster
-from steps.core.advice import Advice, Risk, submit
+from steps.core.advice import Advice, Risk
+from steps.core.submission import submit
 
 APPLICATION = "secret/"
 """An account of `create-database` is identified by this prefix and the name of its Secret."""
@@ -15,38 +16,56 @@ RESTORED_PASSWORDS = "tiphys.dev/restored-passwords"
 """Annotation of an InnoDBCluster, with digests of the password hashes that a restore brought back."""
 
 
+def _is_application(account: str) -> bool:
+    return account.startswith(APPLICATION)
+
+
 def selection(account: str) -> dict[str, str]:
     """Return the parameter of rotate-credentials that selects an account."""
-    return {"secret" if account.startswith(APPLICATION) else "accounts": account.removeprefix(APPLICATION)}
+    if _is_application(account):
+        return {"secret": account.removeprefix(APPLICATION)}
+    return {"accounts": account}
 
 
 def secret_name(cluster: Cluster, account: str) -> str:
     """Return the Secret of the account `root`, `operator` or `router`, or of an application."""
-    generated = {"operator": names.admin_secret(cluster.name), "router": names.router_secret(cluster.name)}
-    return selection(account).get("secret") or generated.get(account, cluster.root_secret)
+    if _is_application(account):
+        return account.removeprefix(APPLICATION)
+    if account == "operator":
+        return names.admin_secret(cluster.name)
+    if account == "router":
+        return names.router_secret(cluster.name)
+    return cluster.root_secret
 
 
 def rotation_advice(cluster: Cluster, account: str, reason: str, **parameters: object) -> Advice:
     """Return the advice to run rotate-credentials for one account. It allows the restart of a single Router."""
-    routers = cluster.router_count if account == "router" else 0
-    parameters = {"cluster": cluster.name, **selection(account), **parameters, "allow_outage": routers == 1 or None}
-    return submit("rotate-credentials", reason, Risk.DOWNTIME if routers else Risk.NONE, **parameters)
+    restarted_routers = cluster.router_count if account == "router" else 0
+    risk = Risk.DOWNTIME if restarted_routers else Risk.NONE
+    parameters = {"cluster": cluster.name, **selection(account), **parameters}
+    if restarted_routers == 1:
+        parameters["allow_outage"] = True
+    return submit("rotate-credentials", reason, risk, **parameters)
 
 
 def disagreement_advice(namespace: str, cluster: Cluster, account: str = "root") -> list[Advice]:
     """Return both ways. The first never restores a leaked password. Both need a group with a primary."""
     secret = f"Secret {namespace}/{secret_name(cluster, account)}"
-    until = "only until the end of the run" if account in ("operator", "router") else "until you discard it"
+    # The rotation itself moves the operator and the Routers to the new password, and then discards the old one.
+    is_discarded_by_run = account in ("operator", "router")
+    until = "only until the end of the run" if is_discarded_by_run else "until you discard it"
     kept = f"MySQL's present password works {until}."
-    whose = selection(account).get("accounts", "application's")
-    server = (
+    whose = "application's" if _is_application(account) else account
+    if_server_changed = (
         f"If the {whose} password was changed in MySQL, for example after a leak, set a new one in MySQL and in "
-        f"{secret}. Clients that have the Secret's present password must read it again. {kept}"
+        f"{secret}. Clients that have the Secret's present password must read it again."
     )
-    own = f"If it was changed in {secret}, make MySQL accept that password. If it has leaked, it works again. {kept}"
+    if_secret_changed = (
+        f"If it was changed in {secret}, make MySQL accept that password. If it has leaked, it works again."
+    )
     return [
-        rotation_advice(cluster, account, server, trust="server"),
-        rotation_advice(cluster, account, own, trust="secret"),
+        rotation_advice(cluster, account, f"{if_server_changed} {kept}", trust="server"),
+        rotation_advice(cluster, account, f"{if_secret_changed} {kept}", trust="secret"),
     ]
 
 
@@ -60,7 +79,8 @@ def restored_password_advice(cluster: Cluster, account: str, *, has_old: bool) -
         f"A restore brought back an earlier password. Make MySQL accept the one in Secret "
         f"{secret_name(cluster, account)}, which the application's pods hold."
     )
-    keep, discard = rotation_advice(cluster, account, reason, trust="secret"), discard_restored_advice(cluster, account)
+    keep = rotation_advice(cluster, account, reason, trust="secret")
+    discard = discard_restored_advice(cluster, account)
     # MySQL keeps two passwords, so a second one must go first. The rotation then advises another discard.
     return [discard, keep] if has_old else [keep, discard]
 

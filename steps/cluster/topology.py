@@ -7,15 +7,16 @@ Kubernetes also lag behind.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, close, connect, query, session
 from steps.clients.mysql.tls import NOT_VERIFIED
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
-from steps.cluster.different_rows import DifferentRows
+from steps.cluster.resource import Cluster
 from steps.core.errors import Refused
 from steps.core.threads import map_in_threads
 
@@ -228,6 +229,48 @@ def read_view(address: str, credentials: Credentials, *, timeout: float = 3.0, p
         return query_view(connection)
     finally:
         close(connection)
+
+
+DIFFERENT_ROWS = "tiphys.dev/different-rows"
+"""The annotation of an InnoDBCluster that stores `DifferentRows`."""
+
+
+@dataclass(frozen=True)
+class DifferentRows:
+    """What compare-members has found. A rebuilt member has a new UUID, so the result no longer applies to it.
+
+    Attributes:
+        servers: Whether each server differed from the primary of that time, by UUID.
+        disputed: Whether that primary may be the wrong side.
+        since: Unix time at which these differences were first found.
+        digest: A checksum of the differences.
+        selection: The comparison's `include` and `exclude`.
+    """
+
+    servers: dict[str, bool] = field(default_factory=dict)
+    disputed: bool = False
+    since: float = 0
+    digest: int = 0
+    selection: str = ""
+
+    @classmethod
+    def of(cls, cluster: Cluster) -> DifferentRows:
+        try:
+            return cls(**json.loads(cluster.annotations.get(DIFFERENT_ROWS, "{}")))
+        except (ValueError, TypeError):
+            return cls()
+
+    def mark(self, topology: Topology) -> Topology:
+        return replace(topology, different_rows=tuple(self.pods(topology)))
+
+    def includes_primary(self, topology: Topology) -> bool:
+        """Return whether a server that differed has since become the primary."""
+        return bool(topology.primary and self.servers.get(topology.primary.id))
+
+    def pods(self, topology: Topology) -> list[str]:
+        """Return the responding pods whose rows are known to differ from those of the current primary."""
+        side = self.includes_primary(topology)
+        return sorted(pod for pod, view in topology.views.items() if self.servers.get(view.own_id, side) != side)
 
 
 def query_view(connection: Connection) -> View:

@@ -10,10 +10,9 @@ from steps.clients.kube.pods import backoff_reason, is_ready, name_of, why_not_r
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import ClusterSet, cluster_set_of
-from steps.cluster.different_rows import DifferentRows
 from steps.cluster.operator.pending_work import PendingWork, read_pending_work
 from steps.cluster.resource import Cluster
-from steps.cluster.topology import Topology, majority_topology, read_views, server_addresses
+from steps.cluster.topology import DifferentRows, Topology, majority_topology, read_views, server_addresses
 from steps.core.errors import BadParameters, Temporary, TimedOut
 from steps.core.log import log
 from steps.core.polling import poll, poll_until

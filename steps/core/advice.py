@@ -12,9 +12,6 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
-import click
-
-from steps.core.parameters import as_text, describe
 from steps.core.report.text import WIDTH, wrapped
 
 NEXT = "next"
@@ -38,7 +35,7 @@ class Risk(StrEnum):
 
 @dataclass(frozen=True, kw_only=True)
 class Advice:
-    """One thing to do. Build it with :func:`submit` or :func:`manual`.
+    """One thing to do. Build it with :func:`steps.core.submission.submit` or :func:`manual`.
 
     Attributes:
         reason: Full sentences that say why. If the risk is a loss of data, they say what would be lost.
@@ -100,32 +97,6 @@ class Advice:
         if self.cluster:
             entry["cluster"] = self.cluster
         return entry
-
-
-def submit(runbook: str, reason: str, risk: Risk = Risk.NONE, /, **parameters: object) -> Advice:
-    """Return the advice to submit a built-in runbook. `dry_run=False` becomes ``dry-run=false``, and None is omitted.
-
-    Raises:
-        ValueError: The runbook would reject the parameters, or they include a claim that only a person can make.
-    """
-    from steps.core.registry import steps_of  # The declarations import this module.
-
-    values = {name.strip("_").replace("_", "-"): as_text(each) for name, each in parameters.items() if each is not None}
-    steps = steps_of(runbook)
-    options = {describe(each).name: each for step in steps for each in step.params if isinstance(each, click.Option)}
-    missing = [each.name for each in steps[0].parameters if each.default is None and each.name not in values]
-    if "dry-run" in options and describe(options["dry-run"]).default == "true" and "dry-run" not in values:
-        missing.append("dry-run")
-    if missing:
-        raise ValueError(f"the advice to run {runbook} lacks {', '.join(missing)}")
-    for name, value in values.items():
-        if name not in options or name in CLAIMS:
-            raise ValueError(f"the advice to run {runbook} cannot set {name}")
-        try:
-            options[name].type_cast_value(click.Context(steps[0]), value)
-        except click.BadParameter as error:
-            raise ValueError(f"the advice to run {runbook} is invalid: {error.format_message()}") from error
-    return Advice(reason=reason, risk=risk, runbook=runbook, parameters=values)
 
 
 def manual(action: str, reason: str, risk: Risk = Risk.NONE) -> Advice:

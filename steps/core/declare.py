@@ -163,8 +163,18 @@ def target_options(function: Any) -> Any:
     return _namespace(_cluster(function))
 
 
+class _FrameOptions:
+    """The options that the frame of a change reads, with their values for a step that does not declare them."""
+
+    workflow: str | None = None
+    dry_run: bool = False
+    measure: bool = False
+    app_url: str | None = None
+    app_verify_tls: bool | None = None
+
+
 @dataclasses.dataclass(frozen=True, kw_only=True)
-class TargetOptions:
+class TargetOptions(_FrameOptions):
     """The base class for the options of a step that acts on one cluster."""
 
     namespace: str = option_field(_namespace)

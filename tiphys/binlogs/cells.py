@@ -20,13 +20,15 @@ from tiphys.binlogs import table_layout as types
 from tiphys.binlogs.charsets import BINARY, collation_names, decode_text
 from tiphys.binlogs.table_layout import Field
 
-_LITERAL, _STRING = 4, 12
+_SMALL_OBJECT, _LARGE_OBJECT, _SMALL_ARRAY, _LARGE_ARRAY, _LITERAL = range(5)
+_STRING = 12
 _NUMBERS = {5: "<h", 6: "<H", 7: "<i", 8: "<I", 9: "<q", 10: "<Q", 11: "<d"}
 _TIMESTAMP, _DATE, _TIME, _DATETIME, _DECIMAL = 7, 10, 11, 12, 246
 
 _TYPED_ARRAY = 20
 
 UTC_SUFFIX = "+00:00"
+_POINT, _LINESTRING, _POLYGON, _COLLECTION = 1, 2, 3, 7
 _SHAPES = ("POINT", "LINESTRING", "POLYGON", "MULTIPOINT", "MULTILINESTRING", "MULTIPOLYGON", "GEOMETRYCOLLECTION")
 
 
@@ -48,7 +50,8 @@ def json_edits(data: bytes) -> Iterator[JsonEdit]:
     while at < len(data):
         operation = ("replace", "insert", "remove")[data[at]]
         length, at = packed_integer(data, at + 1)
-        path, value = data[at : at + length].decode(errors="replace"), None
+        path = data[at : at + length].decode(errors="replace")
+        value = None
         at += length
         if operation != "remove":
             length, at = packed_integer(data, at)
@@ -59,14 +62,19 @@ def json_edits(data: bytes) -> Iterator[JsonEdit]:
 
 def _value(data: bytes, kind: int, at: int) -> str:
     if kind < _LITERAL:
-        return _container(data, at, is_object=kind < 2, size=4 if kind % 2 else 2)
+        is_large = kind in (_LARGE_OBJECT, _LARGE_ARRAY)
+        return _container(data, at, is_object=kind in (_SMALL_OBJECT, _LARGE_OBJECT), size=4 if is_large else 2)
     if kind == _LITERAL:
         return ("null", "true", "false")[data[at]]
     if kind in _NUMBERS:
         return repr(struct.unpack_from(_NUMBERS[kind], data, at)[0])
     if kind == _STRING:
         return _quoted(_sized(data, at))
-    code, content = data[at], _sized(data, at + 1)  # An opaque value starts with its SQL type code.
+    return _opaque(data[at], _sized(data, at + 1))
+
+
+def _opaque(code: int, content: bytes) -> str:
+    """Format a value that JSON lacks. `code` is its SQL type."""
     if code == _DECIMAL:
         return decimal_text(content[2:], content[0], content[1])
     if code in (_TIMESTAMP, _DATE, _TIME, _DATETIME):
@@ -80,8 +88,11 @@ def _container(data: bytes, start: int, *, is_object: bool, size: int) -> str:
     def number(at: int, length: int = size) -> int:
         return int.from_bytes(data[at : at + length], "little")
 
-    count, keys = number(start), start + 2 * size
-    values, items = keys + count * (size + 2) * is_object, []
+    # The count and the total size are followed by an entry for each key of an object, and one for each value.
+    count = number(start)
+    keys = start + 2 * size
+    values = keys + count * (size + 2) if is_object else keys
+    items = []
     for index in range(count):
         entry = values + index * (size + 1)
         kind = data[entry]
@@ -92,15 +103,19 @@ def _container(data: bytes, start: int, *, is_object: bool, size: int) -> str:
             key = start + number(entry)
             item = f"{_quoted(data[key : key + number(entry + size, 2)])}: {item}"
         items.append(item)
-    return ("{%s}" if is_object else "[%s]") % ", ".join(items)
+    content = ", ".join(items)
+    return f"{{{content}}}" if is_object else f"[{content}]"
 
 
 def _sized(data: bytes, at: int) -> bytes:
     length = shift = 0
     while True:
+        # Each byte has seven bits of the length. Its highest bit says that another byte follows.
         length |= (data[at] & 0x7F) << shift
-        at, shift = at + 1, shift + 7
-        if data[at - 1] < 0x80:
+        is_last = data[at] < 0x80
+        at += 1
+        shift += 7
+        if is_last:
             return data[at : at + length]
 
 
@@ -158,7 +173,7 @@ def _decode(data: bytes, field: Field) -> Value:
         case types.BIT:
             return Bare(f"b'{int.from_bytes(data, 'big'):0{metadata[1] * 8 + metadata[0]}b}'")
         case types.YEAR:
-            return data[0] and 1900 + data[0]
+            return 1900 + data[0] if data[0] else 0
         case types.DATE:
             return date_text(data)
         case types.TIME:
@@ -201,14 +216,22 @@ def _hexadecimal(data: bytes) -> Bare:
 
 def decimal_text(data: bytes, precision: int, scale: int) -> str:
     """Decode a DECIMAL, which is stored in big-endian groups of nine digits (`decimal2bin` in the MySQL source)."""
-    negative, whole = data[0] < 0x80, precision - scale
-    data = bytes(byte ^ (0xFF * negative) for byte in bytes([data[0] ^ 0x80]) + data[1:])
-    digits, at = "", 0
+    is_negative = data[0] < 0x80
+    data = bytes([data[0] ^ 0x80]) + data[1:]
+    if is_negative:  # All bits of a negative number are inverted.
+        data = bytes(byte ^ 0xFF for byte in data)
+    whole = precision - scale
+    digits = ""
+    at = 0
+    # Only the first and the last group can have fewer than nine digits.
     for count in filter(None, [whole % 9, *[9] * (whole // 9 + scale // 9), scale % 9]):
         size = (count + 1) // 2 if count < 9 else 4
         digits += f"{int.from_bytes(data[at : at + size], 'big'):0{count}d}"
         at += size
-    return "-" * negative + (digits[:whole].lstrip("0") or "0") + (f".{digits[whole:]}" if scale else "")
+    text = digits[:whole].lstrip("0") or "0"
+    if scale:
+        text += f".{digits[whole:]}"
+    return f"-{text}" if is_negative else text
 
 
 def single_float(data: bytes) -> float:
@@ -238,7 +261,8 @@ def packed_time(data: bytes, whole_bytes: int) -> int:
 def time_text(packed: int, digits: int) -> str:
     clock, microseconds = divmod(abs(packed), 1 << 24)
     text = f"{clock >> 12:02d}:{clock >> 6 & 63:02d}:{clock & 63:02d}"
-    return "-" * (packed < 0) + text + _fraction(microseconds, digits)
+    sign = "-" if packed < 0 else ""
+    return sign + text + _fraction(microseconds, digits)
 
 
 def datetime_text(packed: int, digits: int) -> str:
@@ -269,18 +293,24 @@ def geometry_text(data: bytes) -> str:
     def point() -> str:
         return " ".join(repr(number).removesuffix(".0") for number in take("<dd"))
 
+    def part(kind: int) -> str:
+        if kind == _LINESTRING:
+            return point()
+        if kind == _POLYGON:
+            return body(_LINESTRING)
+        return shape(named=kind == _COLLECTION)
+
     def body(kind: int) -> str:
-        if kind == 1:
+        if kind == _POINT:
             return f"({point()})"
-        parts = [
-            point() if kind == 2 else body(2) if kind == 3 else shape(named=kind == len(_SHAPES))
-            for _ in range(take("<I")[0])
-        ]
+        (count,) = take("<I")
+        parts = [part(kind) for _ in range(count)]
         return f"({','.join(parts)})" if parts else " EMPTY"
 
     def shape(*, named: bool) -> str:
         (kind,) = take("<xI")  # Skip the byte order flag, because the server stores all geometries as little-endian.
-        return _SHAPES[kind - 1] * named + body(kind)
+        name = _SHAPES[kind - 1]
+        return name + body(kind) if named else body(kind)
 
     (srid,) = take("<I")
     return (f"SRID={srid};" if srid else "") + shape(named=True)

@@ -15,6 +15,7 @@ from steps.clients.mysql.binlog.files import start_of_file
 from steps.clients.mysql.binlog.stream import request_binlog
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.clients.s3.settings import CONFIG_MAP
 from steps.cluster.client import CLUSTER_LABEL, NO_REPLICA, Kube
 from steps.cluster.credentials import root_credentials
@@ -89,8 +90,7 @@ class Member:
     def catches_up(self, primary: Member) -> bool:
         """Wait briefly for the transactions that the primary had, and return whether this member has them."""
         with self.session() as connection:
-            wait = "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, %s)"
-            if query(connection, wait, [str(primary.executed), CATCH_UP_SECONDS])[0][0]:
+            if not wait_for_gtids(connection, primary.executed, CATCH_UP_SECONDS):
                 return False
         self.executed |= primary.executed
         return True

@@ -53,10 +53,12 @@ class Resource:
         return f"{prefix}/{self.plural}" + (f"/{quote(name)}" if name else "")
 
 
-class Kube:
-    """A thread-safe client for an installation's namespace. Its methods raise :class:`ToolError` or a subclass."""
+class Kube(Cluster):
+    """A thread-safe `Cluster` that also handles objects of any kind, and retries if the API server is busy."""
 
     def __init__(self, cluster: Cluster, namespace: str):
+        """Share the connection of `cluster`."""
+        vars(self).update(vars(cluster))
         self.cluster = cluster
         self.namespace = namespace
         self._resources: dict[str, list[Resource]] = {}
@@ -73,10 +75,10 @@ class Kube:
         """Send a request, retrying if the API server is busy, as it can be after new CRDs are installed."""
         for pause in RETRY_DELAYS:
             try:
-                return self.cluster.call(method, path, body, **more)
+                return super().call(method, path, body, **more)
             except Busy:
                 time.sleep(pause)
-        return self.cluster.call(method, path, body, **more)
+        return super().call(method, path, body, **more)
 
     def resources_of(self, api_version: str) -> list[Resource]:
         """Return the resources of an API group and version, or an empty list if the cluster does not serve it."""

@@ -86,7 +86,7 @@ def doctor(
             click.echo("\n".join(result.lines(findings.terminal_width(sys.stdout))))
     level = findings.worst(results)
     if as_json:
-        header = {"level": level, "host": kube.cluster.host, "namespace": kube.namespace}
+        header = {"level": level, "host": kube.host, "namespace": kube.namespace}
         click.echo(json.dumps({**header, "findings": [result.values() for result in results]}, indent=2))
     else:
         counts = {each: sum(result.level == each for result in results) for each in findings.EXIT_CODES}

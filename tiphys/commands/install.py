@@ -215,7 +215,7 @@ def install(
 
 def refuse_local(kube: Kube) -> None:
     """Raise ToolError if the target is the local platform, which `tiphys up` manages."""
-    if kube.cluster.where.platform is not None:
+    if kube.where.platform is not None:
         raise ToolError(
             "this is the local platform, where `tiphys up` installs Tiphys and `tiphys down --purge` removes it. To "
             "use a Kubernetes cluster, add --kubeconfig FILE or set KUBECONFIG"

@@ -73,7 +73,7 @@ def uninstall(
             "nothing was removed, because of the unfinished work listed above. Wait for it to end "
             f"(`tiphys runs -n {kube.namespace}`), or stop it with `tiphys stop RUN -n {kube.namespace}`"
         )
-    summary = f"{len(removal.objects)} objects from namespace {kube.namespace} at {kube.cluster.host}"
+    summary = f"{len(removal.objects)} objects from namespace {kube.namespace} at {kube.host}"
     if not yes:
         click.confirm(f"Remove {summary}?", abort=True)
     try:

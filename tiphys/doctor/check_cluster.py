@@ -26,7 +26,7 @@ def kubernetes(kube: Kube) -> Finding:
     if number and number[:2] < upstream.KUBERNETES_OLDEST:
         oldest = ".".join(map(str, upstream.KUBERNETES_OLDEST))
         return Finding("kubernetes", WARNING, f"{installed}; versions older than {oldest} are untested", ())
-    return Finding("kubernetes", OK, f"{installed} at {kube.cluster.host}")
+    return Finding("kubernetes", OK, f"{installed} at {kube.host}")
 
 
 def kinds(kube: Kube, part: Upstream) -> Finding:
@@ -43,7 +43,7 @@ def kinds(kube: Kube, part: Upstream) -> Finding:
 
 def storage_class(kube: Kube) -> Finding:
     """Check that a default storage class exists for MySQL's volumes."""
-    if kube.cluster.where.platform is not None:
+    if kube.where.platform is not None:
         return Finding("storage-class", OK, "not needed on the local platform")
     fix = (
         "mark a storage class as the default:",
@@ -115,7 +115,7 @@ def event_bus(kube: Kube, *, is_shared: bool = False) -> Iterator[Finding]:
         yield Finding("event-bus", OK, "does not exist yet; the install creates it")
         return
     missing = unready(bus)
-    if missing and kube.cluster.where.platform is None:
+    if missing and kube.where.platform is None:
         command = f"kubectl -n {kube.namespace} describe eventbus default"
         fix = (f"for details: {command}",)
         if "failed to update jetstream statefulset" in missing:
@@ -131,7 +131,7 @@ def event_bus(kube: Kube, *, is_shared: bool = False) -> Iterator[Finding]:
         if invalid := ", ".join(sensor["metadata"]["name"] for sensor in sensors if repeats_an_event(sensor)):
             text = f"the bus is NATS Streaming, on which these Sensors are invalid and start no runs: {invalid}"
             yield Finding("event-bus", WARNING, text, ("upgrade their installations to Tiphys 0.5.0 or later",))
-    if kube.cluster.where.platform is None and not _survives_eviction(bus):
+    if kube.where.platform is None and not _survives_eviction(bus):
         text = "it has no volume, so triggers stop after an eviction or a node drain"
         advice = "ask its owner to set" if is_shared else "upgrade Tiphys (docs/install.md), or set"
         yield Finding("event-bus-storage", WARNING, text, (f"{advice} spec.jetstream.persistence on a new EventBus",))

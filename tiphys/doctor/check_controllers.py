@@ -44,7 +44,7 @@ class Controllers:
 
 def find_controllers(kube: Kube, part: Upstream) -> Controllers:
     """Find the workloads that run the controller of a dependency, such as Argo Events. The local platform has none."""
-    if kube.cluster.where.platform is not None:
+    if kube.where.platform is not None:
         return Controllers()
     listed, namespaces = _workloads(kube, part)
     return Controllers(sorted(_controllers(part, listed), key=lambda pair: -_ready(pair[0])), namespaces)
@@ -53,7 +53,7 @@ def find_controllers(kube: Kube, part: Upstream) -> Controllers:
 def check(kube: Kube, part: Upstream, found: Controllers) -> Finding:
     """Check that a dependency's controller is running, has a supported version, and watches the namespace."""
     name = f"{part.check_prefix}-controller"
-    if kube.cluster.where.platform is not None:
+    if kube.where.platform is not None:
         return Finding(name, OK, f"{part.name}: provided by the local platform (`tiphys status`)")
     if not found.workloads:
         location = (

@@ -37,7 +37,7 @@ def pods(kube: Kube) -> Iterator[Finding]:
     """
     for label in ("eventbus-name", "eventsource-name", "sensor-name"):
         try:
-            crashing = [name_of(pod) for pod in kube.cluster.list("pods", label) if _is_crashing(pod)]
+            crashing = [name_of(pod) for pod in kube.list("pods", label) if _is_crashing(pod)]
         except (Forbidden, NotFound):
             return
         if crashing:
@@ -62,8 +62,8 @@ def streams(kube: Kube) -> Iterator[Finding]:
     pkg/eventbus/jetstream/sensor/trigger_conn.go).
     """
     try:
-        buses = kube.cluster.list("pods", "eventbus-name")
-        clients = [*kube.cluster.list("pods", "eventsource-name"), *kube.cluster.list("pods", "sensor-name")]
+        buses = kube.list("pods", "eventbus-name")
+        clients = [*kube.list("pods", "eventsource-name"), *kube.list("pods", "sensor-name")]
     except (Forbidden, NotFound):
         return
     if not buses or not all(any("emptyDir" in item for item in _stream_volumes(bus)) for bus in buses):

@@ -32,7 +32,7 @@ def check(kube: Kube, found: Existing, *, events: bool) -> Iterator[Finding]:
         yield Finding("installed", OK, f"version {image.version if image else 'unknown'}, {manager}")
     if not events:
         yield Finding("events", OK, "not installed, so there is no webhook; schedules and game days work")
-    if kube.cluster.where.platform is None:
+    if kube.where.platform is None:
         yield _node_permissions(kube, found.grant)
     yield from repository(kube, found.objects)
 

@@ -13,7 +13,7 @@ from tiphys.errors import ToolError
 def check(kube: Kube) -> Iterator[Finding]:
     """Yield a warning for each stopped schedule. A missing CRD or permission is left to other checks."""
     try:
-        schedules = kube.cluster.list("cronworkflows")
+        schedules = kube.list("cronworkflows")
     except ToolError:
         return
     for each in stopped_schedules(schedules):

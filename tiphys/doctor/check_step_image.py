@@ -70,7 +70,7 @@ def of(objects: list[Object]) -> StepImage | None:
 
 def check(kube: Kube, image: StepImage, seconds: float = SECONDS) -> Finding:
     """Run a temporary pod that reports the Tiphys version of the step image."""
-    if kube.cluster.where.platform is not None:
+    if kube.where.platform is not None:
         return Finding(CHECK, OK, "not needed on the local platform")
     with suppress(Forbidden):
         if not kube.call("GET", "/api/v1/nodes", query={"limit": "1"}).get("items"):

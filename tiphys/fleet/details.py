@@ -156,9 +156,14 @@ def lines(details: Details, now: datetime) -> list[str]:
 
 def _state(safeguard: Safeguard, now: datetime) -> list[str]:
     last = safeguard.last_worked
-    worked = "working now" if last == now else f"last worked {age(last, now)} ago" if last else ""
-    history = worked or ("no success on record" if safeguard.on else "")
-    text = ", ".join(filter(None, ["on" if safeguard.on else "off", history, safeguard.detail]))
+    parts = ["on" if safeguard.on else "off"]
+    if last == now:
+        parts.append("working now")
+    elif last:
+        parts.append(f"last worked {age(last, now)} ago")
+    elif safeguard.on:
+        parts.append("no success on record")
+    text = ", ".join(filter(None, [*parts, safeguard.detail]))
     return wrapped(text, safeguard.name.capitalize().ljust(_NAME_WIDTH), indent=_NAME_WIDTH)
 
 

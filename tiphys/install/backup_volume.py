@@ -34,7 +34,7 @@ def resolve(kube: Kube, requested: InstallOptions, s3: S3 | None) -> tuple[Insta
     if claim and not existing.find(kube, "v1", "PersistentVolumeClaim", claim):
         raise ToolError(f"there is no PersistentVolumeClaim {claim} in namespace {kube.namespace}; create it first")
     endpoint = gateway.endpoint(kube.namespace)
-    data = kube.cluster.secret(SECRET) if existing.find(kube, "v1", "Secret", SECRET) else {}
+    data = kube.secret(SECRET) if existing.find(kube, "v1", "Secret", SECRET) else {}
     if data and data.get("endpoint") != endpoint:
         raise ToolError(
             f"backups go to the bucket {data.get('bucket')}, and a volume would not contain them. To change to a "

@@ -101,7 +101,7 @@ def clusters(namespace: str, found: Clusters | None) -> Iterator[str]:
         yield f"  kubectl -n {namespace} label --overwrite innodbcluster {without[0]} \\"
         yield f"    {BACKUPS_LABEL}=on {BINLOGS_LABEL}=on {FIELD_MANAGER_OPTION}"
         yield "If Helm or a GitOps tool manages the cluster, declare the labels in the"
-        yield f"ConfigMap {DECLARED} instead (docs/install.md#opt-clusters-in)."
+        yield f"ConfigMap {DECLARED} instead (docs/production-checklist.md)."
     yield f"\nNext:\n  tiphys templates -n {namespace}"
     if found:
         yield f"  tiphys submit check-cluster -n {namespace} -p cluster={next(iter(found))} --wait"

@@ -56,7 +56,7 @@ def watch(kube: Kube, objects: list[Object], seconds: float, settle_seconds: flo
 def failed_steps(kube: Kube) -> set[str]:
     """Return the names of the step pods that have failed."""
     try:
-        pods = kube.cluster.list("pods", "app.kubernetes.io/part-of=tiphys,workflows.argoproj.io/workflow")
+        pods = kube.list("pods", "app.kubernetes.io/part-of=tiphys,workflows.argoproj.io/workflow")
     except Forbidden:
         return set()
     return {pod["metadata"]["name"] for pod in pods if (pod.get("status") or {}).get("phase") == "Failed"}

@@ -137,7 +137,7 @@ def blocking_work(kube: Kube) -> list[str]:
     """Return the reasons not to uninstall yet: active runs, and drill changes that have not been undone."""
     lines = [f"run {run['metadata']['name']} has not ended" for run in _active_runs(kube) if not _archives_binlogs(run)]
     with contextlib.suppress(NotFound):
-        journal = kube.cluster.config_map(JOURNAL_CONFIGMAP)
+        journal = kube.config_map(JOURNAL_CONFIGMAP)
         lines += [
             (f"changes made by {key} have not been undone yet (ConfigMap {JOURNAL_CONFIGMAP})")
             for key in sorted(journal)
@@ -153,7 +153,7 @@ def blocking_drains(kube: Kube) -> list[str]:
     active = {run["metadata"]["name"]: _template(run) for run in _active_runs(kube)}
     lines = [f"run {name} has not ended" for name, template in active.items() if template == "node-drain-drill"]
     with contextlib.suppress(NotFound):
-        abandoned = sorted(set(kube.cluster.config_map(JOURNAL_CONFIGMAP)) - set(active))
+        abandoned = sorted(set(kube.config_map(JOURNAL_CONFIGMAP)) - set(active))
         lines += [
             f"changes made by {key} have not been undone yet (ConfigMap {JOURNAL_CONFIGMAP})" for key in abandoned
         ]

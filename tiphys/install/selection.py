@@ -177,7 +177,7 @@ def _s3_port(kube: Kube, s3: credentials.S3 | None) -> int:
     if s3 is not None:
         return s3.port
     try:
-        data = kube.cluster.secret(SECRET)
+        data = kube.secret(SECRET)
     except (NotFound, Forbidden):
         return 0
     return credentials.S3(data.get("bucket", ""), data.get("endpoint", "")).port

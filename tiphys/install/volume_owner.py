@@ -12,7 +12,7 @@ from tiphys.errors import ToolError
 
 def find_denied_gateway(kube: Kube) -> Object | None:
     """Return the gateway's pod if its proxy has exited because it cannot write to the volume."""
-    for pod in kube.cluster.list("pods", f"app.kubernetes.io/name={NAME}"):
+    for pod in kube.list("pods", f"app.kubernetes.io/name={NAME}"):
         for status in (pod.get("status") or {}).get("containerStatuses") or []:
             ended = status["state"].get("terminated") or status.get("lastState", {}).get("terminated") or {}
             if ended.get("exitCode") == os.EX_NOPERM and "running" not in status["state"]:

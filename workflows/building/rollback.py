@@ -27,34 +27,51 @@ def add_rollback(runbook: Declaration, spec: WorkflowSpec, container: Callable[.
     Raises:
         ValueError: A custom runbook declares a rollback, and has its own exit handler or no custom step.
     """
-    if runbook.rollback and not runbook.rollback.startswith("steps."):
+    has_custom_rollback = bool(runbook.rollback) and not runbook.rollback.startswith("steps.")
+    if has_custom_rollback:
         _add_custom_handler(runbook, spec, container)
     elif runbook.cluster_lock and not spec.on_exit:
         undo = container(roll_back_run, timeout=f"{runbook.rollback_seconds // 60}m")._build_template()
-        # Drop the template of an earlier call. Hera automatically adds every template that is built in a `with` block.
-        spec.templates = [each for each in spec.templates or [] if each.name != undo.name]
+        spec.templates = _templates_without(spec, undo.name)
         _add_handler(spec, HANDLER, "roll-back", undo, keep_ledger=not runbook.work_tables)
     elif runbook.name not in declarations():
         return  # A custom exit handler may do more than roll back.
+    if runbook.needs_approval:
+        _skip_handler_if_unchanged(runbook, spec)
+
+
+def _templates_without(spec: WorkflowSpec, name: str | None) -> list[Template]:
+    """Leave out the template of an earlier call. Hera adds every template that is built in a `with` block."""
+    return [each for each in spec.templates or [] if each.name != name]
+
+
+def _skip_handler_if_unchanged(runbook: Declaration, spec: WorkflowSpec) -> None:
     handler = next((each for each in spec.templates or [] if each.name == spec.on_exit), None)
-    if handler is None or not runbook.needs_approval:
+    if handler is None:
         return
     conditions = _conditions_of_a_change(runbook, spec)
-    for step in (step for group in handler.steps or [] for step in group.root):
-        step.when = " && ".join(filter(None, [*conditions, step.when])) or None
+    if not conditions:
+        return
+    for group in handler.steps or []:
+        for step in group.root:
+            own_condition = [step.when] if step.when else []
+            step.when = " && ".join([*conditions, *own_condition])
 
 
 def _conditions_of_a_change(runbook: Declaration, spec: WorkflowSpec) -> list[str]:
     """Return conditions that hold unless the run is known to have changed nothing."""
     conditions = []
-    if is_dry := dry_run_expression(runbook, (spec.arguments and spec.arguments.parameters) or []):
+    parameters = spec.arguments.parameters if spec.arguments else None
+    if is_dry := dry_run_expression(runbook, parameters or []):
         conditions.append(f"{{{{={is_dry}}}}} != true")
-    outputs = [
-        each for template in spec.templates or [] if template.outputs for each in template.outputs.parameters or []
-    ]
-    if any(each.name == UNCHANGED for each in outputs):
+    if any(map(_reports_unchanged, spec.templates or [])):
         conditions.append(f"'{internal_value(UNCHANGED)}' != 'true'")
     return conditions
+
+
+def _reports_unchanged(template: Template) -> bool:
+    outputs = template.outputs.parameters if template.outputs else None
+    return any(each.name == UNCHANGED for each in outputs or [])
 
 
 def _add_handler(spec: WorkflowSpec, name: str, step: str, undo: Template, *, keep_ledger: bool) -> None:
@@ -67,9 +84,9 @@ def _add_handler(spec: WorkflowSpec, name: str, step: str, undo: Template, *, ke
 
 def _add_custom_handler(runbook: Declaration, spec: WorkflowSpec, container: Callable[..., Container]) -> None:
     """Run the rollback in the image of the runbook's first custom step, because only that image has its code."""
-    # Drop the template of an earlier call. Hera automatically adds every template that is built in a `with` block.
-    templates = [each for each in spec.templates or [] if each.name != f"{NAME}-step"]
-    own = [each.container for each in templates if each.container and (each.container.command or [])[:1] != ["step"]]
+    templates = _templates_without(spec, f"{NAME}-step")
+    containers = [each.container for each in templates if each.container]
+    own = [each for each in containers if not _is_built_in(each.command or [])]
     if spec.on_exit or not own:
         raise ValueError(
             f"runbook {runbook.name} declares a rollback, which becomes its exit handler; omit on_exit, and add at "
@@ -82,9 +99,14 @@ def _add_custom_handler(runbook: Declaration, spec: WorkflowSpec, container: Cal
     step.name = f"{NAME}-step"
     undo = step._build_template()
     assert undo.container
-    folders = [str(PurePosixPath(word).parent) for word in own[0].command or [] if word.endswith(".py")]
+    first = own[0]
     # Pass on the step's own variables, such as the S3 settings, unless they depend on its inputs.
-    undo.container.env = [each for each in own[0].env or [] if "inputs." not in (each.value or "")]
-    undo.container.env += [EnvVar(name=custom.FOLDER, value=folder) for folder in folders[:1]]
+    undo.container.env = [each for each in first.env or [] if "inputs." not in (each.value or "")]
+    if scripts := [word for word in first.command or [] if word.endswith(".py")]:
+        undo.container.env.append(EnvVar(name=custom.FOLDER, value=str(PurePosixPath(scripts[0]).parent)))
     spec.templates = templates
     _add_handler(spec, NAME, NAME, undo, keep_ledger=True)
+
+
+def _is_built_in(command: list[str]) -> bool:
+    return command[:1] == ["step"]

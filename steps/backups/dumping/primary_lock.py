@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from steps.backups.dumping.snapshot import lock_instance
 from steps.backups.dumping.watchdog import CHECK_SECONDS, in_background, read_waiters
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.cluster.primary_change import is_switching_over
 from steps.cluster.topology import Member
 from steps.core.errors import StepError
@@ -69,7 +70,7 @@ def block_ddl(primary: Member, sources: Iterable[Member], credentials: Credentia
             raise failures[0]
         for source in sources:
             with session(source.address, SERVER_PORT, credentials, what=source.pod, read_timeout=60) as connection:
-                query(connection, "DO WAIT_FOR_EXECUTED_GTID_SET(%s, %s)", [executed, CATCH_UP_SECONDS])
+                wait_for_gtids(connection, executed, CATCH_UP_SECONDS)
         yield
 
 

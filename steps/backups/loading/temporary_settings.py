@@ -10,10 +10,10 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import TypeVar
 
-from steps.backups.binlogs.replay.channel import executed
 from steps.backups.dump_format.source_settings import read_variables
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.held_gtids import executed, wait_for_gtids
 from steps.cluster.restores.recovery import RecoveryState, remove_channel
 from steps.cluster.topology import query_view
 from steps.core.errors import Temporary
@@ -92,7 +92,7 @@ def put_back(target: Target, state: RecoveryState) -> bool:
 def _catches_up(connection: Connection, gtids: str) -> bool:
     """Wait until a member has applied `gtids`. Return False on timeout, or at once if the member is in ERROR state."""
     for _ in range(APPLY_SECONDS):
-        if not query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, 1)", [gtids])[0][0]:
+        if wait_for_gtids(connection, gtids, 1):
             return True
         if any(member.state == "ERROR" for member in query_view(connection).members):
             break

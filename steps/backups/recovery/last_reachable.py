@@ -15,8 +15,9 @@ from steps.backups.catalog.missing_files import has_all_files
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
-from steps.core.advice import Risk, offer, submit
+from steps.core.advice import Risk, offer
 from steps.core.errors import Refused
+from steps.core.submission import submit
 
 _REPLACED = ("backup", "from-cluster", "until")
 

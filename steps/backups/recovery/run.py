@@ -9,7 +9,7 @@ from dataclasses import asdict, replace
 from steps.backups.binlogs.archive.documents import iso
 from steps.backups.binlogs.archive.spans import gtids_of
 from steps.backups.binlogs.impact.script import Script
-from steps.backups.binlogs.replay.channel import check_limits, executed
+from steps.backups.binlogs.replay.channel import check_limits
 from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import NEVER_RESTORED, RestorePlan, read_plan
@@ -29,6 +29,7 @@ from steps.backups.recovery.replay_settings import source_values
 from steps.backups.recovery.uncertain_accounts import LiveValue
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.prepared_xa import announce_prepared
 from steps.cluster.restores.recovery import LOCK, RecoveryState, read_recovery
 from steps.cluster.restores.scope import read_existing_objects

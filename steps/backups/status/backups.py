@@ -14,8 +14,9 @@ from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
 from steps.cluster.policy.backup_schedule import backup_limit
 from steps.cluster.policy.production import is_production
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
-from steps.core.advice import Advice, manual, submit
+from steps.core.advice import Advice, manual
 from steps.core.errors import StepError
+from steps.core.submission import submit
 
 if TYPE_CHECKING:
     from steps.backups.catalog.listing import Catalog

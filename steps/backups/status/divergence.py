@@ -16,14 +16,14 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.client import Kube
-from steps.cluster.different_rows import DifferentRows
 from steps.cluster.divergence import MemberComparison, as_member, compare_members
 from steps.cluster.health.finding import CRITICAL, Finding
 from steps.cluster.resource import Cluster
-from steps.cluster.topology import Member, Topology
+from steps.cluster.topology import DifferentRows, Member, Topology
 from steps.cluster.waiting import ClusterSnapshot
-from steps.core.advice import Advice, Risk, manual, submit
+from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import StepError
+from steps.core.submission import submit
 
 RECEIPT = "tiphys.dev/diverged-backup"
 RECEIPT_SECONDS = 86400

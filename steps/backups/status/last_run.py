@@ -10,9 +10,9 @@ from steps.cluster.client import Kube
 from steps.cluster.health.finding import WARNING, Finding, unknown
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
-from steps.core.advice import submit
 from steps.core.documents import lookup
 from steps.core.errors import StepError, Temporary
+from steps.core.submission import submit
 
 _CHECK = "last backup"
 _RUNS = "workflows.argoproj.io/workflow-template=backup"

@@ -15,6 +15,7 @@ from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS
 from steps.backups.loading.rows import Target
 from steps.backups.swap.staging import live_name, qualified
 from steps.clients.mysql.connection import query
+from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.core.errors import Temporary
 from steps.core.log import Progress, log
 from steps.core.polling import now, poll_until
@@ -61,7 +62,7 @@ def _snapshots_end(member: Target, gtids: str, deadline: float) -> bool:
     try:
         with member.session() as connection:
             for _ in poll_until(deadline, interval=0):
-                if not query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, 1)", [gtids])[0][0]:
+                if wait_for_gtids(connection, gtids, 1):
                     break
             else:
                 return False

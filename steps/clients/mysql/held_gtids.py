@@ -1,8 +1,8 @@
-"""Reads all transactions that a server holds, including those in its relay log."""
+"""Reads the transactions that a server holds, and waits for them."""
 
 from __future__ import annotations
 
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 
 ANSWER_SECONDS = 10.0
@@ -12,6 +12,16 @@ _RECEIVED_SQL = (
     "SELECT received_transaction_set FROM performance_schema.replication_connection_status"
     " WHERE channel_name = 'group_replication_applier'"
 )
+
+
+def executed(connection: Connection) -> GtidSet:
+    return GtidSet.parse(query(connection, "SELECT @@global.gtid_executed")[0][0])
+
+
+def wait_for_gtids(connection: Connection, gtids: GtidSet | str, seconds: float) -> bool:
+    """Return whether the server has applied the transactions within the timeout."""
+    [(has_timed_out,)] = query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, %s)", [str(gtids), seconds])
+    return not has_timed_out
 
 
 def held_gtids(address: str, pod: str, credentials: Credentials) -> GtidSet:

@@ -16,10 +16,11 @@ from steps.cluster.events.status import Event, GroupEvents, read_group_events, s
 from steps.cluster.login import find_login
 from steps.cluster.resource import Cluster
 from steps.cluster.topology import read_topology
-from steps.core.advice import Advice, Risk, submit
+from steps.core.advice import Advice, Risk
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.report.text import join_names
+from steps.core.submission import submit
 
 _ANNOTATION = "tiphys.dev/enabled-events"
 _PRIMARY_SECONDS = 60.0

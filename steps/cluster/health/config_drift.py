@@ -9,7 +9,8 @@ from collections.abc import Mapping, Sequence
 from steps.clients.mysql.option_file import has_value, same_value, settings_of
 from steps.cluster.health.finding import OK, WARNING, Finding, first
 from steps.cluster.health.servers import Server, answering
-from steps.core.advice import Risk, submit
+from steps.core.advice import Risk
+from steps.core.submission import submit
 
 MEND = "run set-config to apply spec.mycnf, or add settings=NAME=VALUE to apply a new value everywhere"
 

@@ -11,7 +11,7 @@ from steps.cluster.policy.auto_repair import AUTO_REPAIR, RepairPolicy
 from steps.cluster.policy.backup_schedule import BackupSchedule
 from steps.cluster.policy.declaration import BACKUP_SCHEDULE, PROTECTED
 from steps.cluster.policy.declared import CONFIG_MAP, Declarations
-from steps.cluster.policy.own_keys import LABEL, Key, Mistake, find_mistakes
+from steps.cluster.policy.own_keys import LABEL, Key, Mistake, effective_labels, find_mistakes
 from steps.cluster.policy.production import is_production
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
@@ -51,9 +51,9 @@ def _judge_mistake(cluster: Cluster, mistake: Mistake) -> Finding:
         return kubectl(f"{verb} innodbcluster {cluster.name} -n {cluster.namespace} --overwrite {shlex.quote(change)}")
 
     commands = []
-    # If the intended key is already set, the mistaken one is only removed.
+    # If the intended key is already set, the mistaken one is only removed, unless that would end a protection.
     is_same_key = intended is not None and (intended.kind, intended.name) == (found.kind, found.name)
-    if intended and (is_same_key or not _is_set(cluster, intended)):
+    if intended and (is_same_key or not _is_set(cluster, intended) or _is_in_effect(cluster, intended)):
         commands.append(command(intended, f"{intended.name}={intended.value}"))
     if not is_same_key:
         commands.append(command(found, f"{found.name}-"))
@@ -65,6 +65,11 @@ def _judge_mistake(cluster: Cluster, mistake: Mistake) -> Finding:
 
 def _is_set(cluster: Cluster, key: Key) -> bool:
     return key.name in (cluster.labels if key.kind == LABEL else cluster.annotations)
+
+
+def _is_in_effect(cluster: Cluster, key: Key) -> bool:
+    """Return whether the careful reading of a mistake overrides the label that is stored."""
+    return effective_labels(cluster).get(key.name) == key.value != cluster.labels.get(key.name)
 
 
 def _judge_schedule(cluster: Cluster) -> list[Finding]:

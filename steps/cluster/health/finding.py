@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
@@ -11,7 +10,6 @@ from steps.core.report.text import capitalized, join_names, sentence
 
 OK, UNKNOWN, WARNING, CRITICAL = "ok", "unknown", "warning", "critical"
 SEVERITIES = (OK, UNKNOWN, WARNING, CRITICAL)
-_UNSCOPED = re.compile(r"kubectl (get|delete) (pod|pdb|configmap)( \S+)?$")
 
 
 @dataclass(frozen=True)
@@ -26,6 +24,7 @@ class Finding:
         run: Recommended action. It is empty if the check passed, and is rendered from `advice` if that is given.
         advice: The recommended actions as data, best first. The default is `run`, as something that a person must do.
         waits: Whether `run` only asks a person to wait.
+        needs_namespace: Whether `run` ends with a kubectl command that has no namespace yet.
     """
 
     check: str
@@ -35,6 +34,7 @@ class Finding:
     run: str = ""
     advice: Sequence[Advice] = ()
     waits: bool = False
+    needs_namespace: bool = False
 
     def __post_init__(self) -> None:
         if self.advice and not self.run:
@@ -44,10 +44,12 @@ class Finding:
         """Return the finding with the namespace in its command."""
         if self.advice:
             return replace(self, run=_as_text(self.advice[0], namespace))
-        return replace(self, run=f"{self.run} -n {namespace}") if _UNSCOPED.search(self.run) else self
+        if self.needs_namespace:
+            return replace(self, run=f"{self.run} -n {namespace}", needs_namespace=False)
+        return self
 
     def as_json(self) -> dict[str, str]:
-        return {name: value for name, value in vars(self).items() if name not in ("advice", "waits")}
+        return {name: vars(self)[name] for name in ("check", "severity", "seen", "means", "run")}
 
 
 def _as_text(advice: Advice, namespace: str) -> str:
@@ -65,9 +67,10 @@ def _for_a_person(cluster: str, finding: Finding) -> Advice:
     return Advice(reason=reason, manual=capitalized(finding.run), waits=finding.waits, cluster=cluster)
 
 
-def unknown(check: str, why: str, run: str = "") -> Finding:
+def unknown(check: str, why: str, run: str = "", *, needs_namespace: bool = False) -> Finding:
     """Return a finding for a check that could not run."""
-    return Finding(check, UNKNOWN, f"could not be checked: {why}", "the result of this check is unknown", run)
+    means = "the result of this check is unknown"
+    return Finding(check, UNKNOWN, f"could not be checked: {why}", means, run, needs_namespace=needs_namespace)
 
 
 def health(findings: Sequence[Finding]) -> str:

@@ -10,8 +10,9 @@ from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
 from steps.cluster.topology import Topology
-from steps.core.advice import manual, submit
+from steps.core.advice import manual
 from steps.core.errors import StepError
+from steps.core.submission import submit
 
 _CHECK = "join guard"
 _IMPACT = "a member that rejoins can apply a transaction twice, because of a bug in MySQL"

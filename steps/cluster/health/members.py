@@ -12,8 +12,9 @@ from steps.cluster.health.servers import Server
 from steps.cluster.locks import multi_primary
 from steps.cluster.operator.accounts import sql_command
 from steps.cluster.topology import Topology
-from steps.core.advice import Risk, manual, submit
+from steps.core.advice import Risk, manual
 from steps.core.report.text import counted, counted_or_no
+from steps.core.submission import submit
 
 SINGLE = "group_replication_single_primary_mode"
 TOO_MANY = re.compile(r"\b1040\b")

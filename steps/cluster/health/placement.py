@@ -17,7 +17,8 @@ from steps.cluster.health.finding import OK, WARNING, Finding, unknown
 from steps.cluster.locks import multi_primary as multi_primary_note
 from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
 from steps.cluster.topology import Topology
-from steps.core.advice import Risk, submit
+from steps.core.advice import Risk
+from steps.core.submission import submit
 
 ROLE_LABEL = "mysql.oracle.com/cluster-role"
 LABELS_SECONDS = 1200.0
@@ -99,7 +100,7 @@ def judge_spread(placement: Placement, topology: Topology) -> list[Finding]:
 def judge_budget(placement: Placement, topology: Topology) -> list[Finding]:
     """Check the PodDisruptionBudget that protects the quorum during node drains."""
     if placement.budgets is None:
-        return [unknown("disruption budget", placement.read_error, "kubectl get pdb")]
+        return [unknown("disruption budget", placement.read_error, "kubectl get pdb", needs_namespace=True)]
     if not placement.servers or topology.expected < 2:
         return []
     matching = [

@@ -45,6 +45,7 @@ def judge_routers(facts: Facts) -> list[Finding]:
             ),
             "clients that reach this Router cannot write",
             f"check this Router's log; if its view of the cluster is out of date, run: kubectl delete pod {pod}",
+            needs_namespace=True,
         )
         for pod, route in sorted(facts.each_router.items())
         if primaries and route.server not in primaries

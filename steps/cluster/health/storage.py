@@ -9,7 +9,8 @@ from dataclasses import dataclass
 
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, unknown
 from steps.cluster.resource import Cluster
-from steps.core.advice import Advice, Risk, submit
+from steps.core.advice import Advice, Risk
+from steps.core.submission import submit
 
 DISK_HIGH, DISK_FULL = 0.80, 0.92
 """Warning and critical thresholds for the fraction of a disk in use."""

@@ -11,8 +11,9 @@ from typing import Any
 from steps.clients.kube.retry import retry_on_conflict
 from steps.cluster.client import Kube
 from steps.cluster.resource import Cluster
-from steps.core.advice import Advice, Risk, manual, submit
+from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import Refused, StepError
+from steps.core.submission import submit
 
 ANNOTATION = "tiphys.dev/move"
 

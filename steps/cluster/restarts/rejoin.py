@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.cluster.restarts.restart_plan import Method, ServerInstance, server_instance
 from steps.cluster.topology import Topology, executed_gtids
 from steps.cluster.waiting import ClusterSnapshot
@@ -53,8 +54,10 @@ def _apply_lag(topology: Topology, pod: str, credentials: Credentials) -> str:
     try:
         gtids = executed_gtids(primary.address, primary.pod, credentials, 5.0)
         with session(member.address, SERVER_PORT, credentials, what=pod) as connection:
-            timed_out = query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, %s)", (gtids, APPLY_LAG_SECONDS))
+            has_caught_up = wait_for_gtids(connection, gtids, APPLY_LAG_SECONDS)
             queued = query(connection, QUEUE_SQL)
     except Temporary as error:
         return f"{pod}: {error}"
-    return f"{pod}: ONLINE, {queued[0][0] if queued else '?'} transactions left to apply" if timed_out[0][0] else ""
+    if has_caught_up:
+        return ""
+    return f"{pod}: ONLINE, {queued[0][0] if queued else '?'} transactions left to apply"

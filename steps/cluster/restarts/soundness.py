@@ -21,6 +21,7 @@ from steps.cluster.topology import Member, Topology, executed_gtids, read_topolo
 from steps.core import advice
 from steps.core.errors import StepError
 from steps.core.log import log
+from steps.core.submission import submit
 
 DIVERGENCE = "divergence"
 """The value of `accept` that allows an unsound member to become the primary, if the user names that member."""
@@ -72,7 +73,7 @@ def promotion_refusals(
     promote = f"Promote {first} only if you have verified its data. Clients lose the rows that it lacks."
     advice.offer(
         advice.check_cluster(str(parameters["cluster"]), f"{first} has diverged and needs a repair."),
-        advice.submit(runbook, promote, advice.Risk.DATA_LOSS, **parameters, **{pod_parameter: first}),
+        submit(runbook, promote, advice.Risk.DATA_LOSS, **parameters, **{pod_parameter: first}),
     )
     return [
         f"{'; '.join(f'{pod} {unsound[pod]}' for pod in sorted(candidates))}. Clients could lose rows if such a member "

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from steps.core import advice
+from steps.core.submission import submit
 from steps.drills.report.timeline import Timeline
 
 _Command = Callable[..., str]
@@ -52,7 +53,7 @@ class Advice:
     def next_step(self, cluster: str) -> advice.Advice:
         reason = f"{self.title}. {self.price}"
         if self.setting:
-            return advice.submit("set-config", reason, cluster=cluster, settings=self.setting)
+            return submit("set-config", reason, cluster=cluster, settings=self.setting)
         return advice.manual(self.change.replace(": tiphys ", ":\ntiphys "), reason)
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 import mysql.connector
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.cluster import ledger as rows
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
@@ -267,9 +268,9 @@ def _read(
     try:
         limit = catch_up_seconds + 30
         with session(member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=limit) as connection:
-            waited = query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, %s)", (executed, catch_up_seconds))
+            has_caught_up = wait_for_gtids(connection, executed, catch_up_seconds)
             seconds = round(time.monotonic() - started, 3)
-            if int(waited[0][0]) != 0:
+            if not has_caught_up:
                 return replace(
                     base, note=f"the member did not catch up with the primary within {catch_up_seconds} s"
                 ), None

@@ -12,8 +12,9 @@ from steps.cluster.repair.lockout import LOCK_TIMEOUT
 from steps.cluster.repair.state import Survey
 from steps.cluster.resource import Cluster
 from steps.cluster.secret_advice import disagreement_advice
-from steps.core.advice import Advice, check_cluster, submit
+from steps.core.advice import Advice, check_cluster
 from steps.core.report.text import counted, join_names
+from steps.core.submission import submit
 
 
 def then_check(action: str, reason: str, cluster: str, namespace: str, *commands: str) -> Advice:

@@ -76,15 +76,21 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
     survey = Surveyor(kube, cluster.name, credentials).survey()
     resources = read_resources(kube, cluster, credentials, survey)
     secret = causes.rejected_secret(cluster, login)
+    # A rejected root Secret prevents a repair only if the operator's account cannot be used either.
+    blocking_secret = [] if login.is_operator else secret
+    bypassed_secret = secret if login.is_operator else []
     obstacles = [
-        *([] if login.is_operator else secret),
+        *blocking_secret,
         *resources.exhausted.values(),
         *judge_saturation(snapshot.topology, namespace),
         *causes.blocked_primary(survey, namespace),
     ]
-    lockouts, clones, diverged = causes.lockouts(survey, cluster), causes.clones(survey, namespace), []
+    lockouts = causes.lockouts(survey, cluster)
+    clones = causes.clones(survey, namespace)
+    diverged: list[Finding] = []
     events: list[Finding] = []
-    errant, comparison = None, MemberComparison(skipped=["all members, because of the incident"])
+    errant = None
+    comparison = MemberComparison(skipped=["all members, because of the incident"])
     # A server that is down does not block the queries on the others.
     if snapshot.topology.quorum and all(each.check == "memory" for each in obstacles):
         errant = read_errant(snapshot, credentials, timeout)
@@ -106,6 +112,6 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
         group.outsider_advice(survey, plan, resources, namespace),
         new_volume_advice(cluster, resources.deleted_claims, plan.source, "A deleted claim needs a rebuild."),
     )
-    found = [*obstacles, *lockouts, *(secret if login.is_operator else []), *clones, *diverged]
+    found = [*obstacles, *lockouts, *bypassed_secret, *clones, *diverged]
     found += [*resources.warnings, *causes.broken_channels(survey), *events]
     return Diagnosis(found, next(filter(None, stages), []), errant, comparison)

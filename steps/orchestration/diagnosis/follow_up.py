@@ -25,7 +25,7 @@ def follow_up(runbook: str, values: Mapping[str, Any], *, is_refused: bool) -> l
         return []  # The step runs again after the approval.
     declaration = declarations().get(runbook)
     if values.get("dry_run") and not is_refused:
-        return _contained(values, lambda kube: [_real_run(kube, runbook, declaration)])
+        return _contained(values, lambda kube: [_real_run(kube, runbook, declaration, values)])
     if is_refused or (declaration and declaration.cures) or values.get("allow_diverged"):
         return remaining_advice(runbook, values)
     return []
@@ -44,12 +44,15 @@ def _contained(values: Mapping[str, Any], read: Callable[[client.Kube], list[Adv
         return [check_cluster(values["cluster"], "The state after the run is unknown.")]
 
 
-def _real_run(kube: client.Kube, runbook: str, declaration: Declaration | None) -> Advice:
+def _real_run(kube: client.Kube, runbook: str, declaration: Declaration | None, values: Mapping[str, Any]) -> Advice:
     parameters = arguments_of(kube.get("workflows", os.environ["TIPHYS_WORKFLOW"])) | {"dry-run": "false"}
     reason, risk = "The dry run found no obstacle.", Risk.NONE
-    if declaration is None or "data" in declaration.changes or not declaration.needs_approval:
+    may_lose_data = declaration is None or "data" in declaration.changes or not declaration.needs_approval
+    # A restore with `create` refuses a cluster that has data, unless it may replace or abandon something.
+    only_creates = values.get("create") and not (values.get("replace") or values.get("abandon"))
+    if may_lose_data and not only_creates:
         reason, risk = f"{reason} Anything that its plan deletes or replaces is lost.", Risk.DATA_LOSS
-    elif declaration.moves_primary:
+    elif not may_lose_data and declaration and declaration.moves_primary:
         risk = Risk.DOWNTIME
     advice = Advice(reason=reason, risk=risk, runbook=runbook, parameters=parameters)
     if claims := [name for name in CLAIMS if parameters.get(name, "") not in ("", "false")]:

@@ -9,8 +9,9 @@ from steps.cluster.health.outage import OVERDUE_MINUTES
 from steps.cluster.repair.errant import with_uuids
 from steps.cluster.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan, replaced, unfenced
 from steps.cluster.repair.state import Survey
-from steps.core.advice import Advice, Risk, check_cluster, manual, submit
+from steps.core.advice import Advice, Risk, check_cluster, manual
 from steps.core.report.text import join_names, sentence
+from steps.core.submission import submit
 from steps.orchestration.diagnosis.causes import then_check, wait_then_check
 from steps.orchestration.diagnosis.resources import Resources
 
@@ -64,8 +65,10 @@ def run_advice(survey: Survey, request: Request, plan: Plan, namespace: str) -> 
     if later := sorted({name for status in survey.servers.values() for name in status.later_lockouts}):
         actions.append(f"turn off {join_names(later)}")
     parts = [plan.situation, f"the repair will {', then '.join(actions) or 'wait for the group'}"]
-    parts += [f"could be lost: {'; '.join(losses)}"] if losses else []
-    parts += [f"spreads to all members: {'; '.join(plan.spreads)}"] if plan.spreads else []
+    if losses:
+        parts.append(f"could be lost: {'; '.join(losses)}")
+    if plan.spreads:
+        parts.append(f"spreads to all members: {'; '.join(plan.spreads)}")
     advice = submit(
         "repair-cluster",
         " ".join(map(sentence, parts)),

@@ -24,10 +24,11 @@ from steps.cluster.policy.declared import with_declared
 from steps.cluster.repair.pods import CONTAINER
 from steps.cluster.repair.state import Survey
 from steps.cluster.resource import Cluster
-from steps.core.advice import Advice, Risk, check_cluster, submit
+from steps.core.advice import Advice, Risk, check_cluster
 from steps.core.documents import lookup
 from steps.core.errors import StepError
 from steps.core.report.text import sentence
+from steps.core.submission import submit
 from steps.core.timestamps import parse_time
 from steps.orchestration.inspection.space import with_remedies
 
@@ -96,7 +97,7 @@ def read_resources(kube: Kube, cluster: Cluster, credentials: Credentials, surve
 
 @dataclass(frozen=True)
 class _ServerLog:
-    """What Kubernetes knows about a server's container.
+    """The status and the log of a server's container.
 
     Attributes:
         last_exit: The state of the container that ended within `RECENT`, or nothing.

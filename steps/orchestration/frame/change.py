@@ -11,12 +11,11 @@ import os
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pkgutil import resolve_name
-from typing import Any, ClassVar, Generic, TypeVar
+from typing import Any, ClassVar, Generic, TypeVar, cast
 
-from steps.backups.loading.stored_request import VARIABLE as RESTORE_VARIABLE
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
@@ -46,9 +45,11 @@ from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 from steps.core.runbook import Declaration
 from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 from steps.orchestration.auto_repair.permission import automatic_refusals, is_automatic
+from steps.orchestration.rollback.custom import with_rollback_mark
 
 Options = TypeVar("Options", bound=TargetOptions)
 Outputs = TypeVar("Outputs")
+Found = TypeVar("Found")
 PreflightOutputs = TypeVar("PreflightOutputs")
 
 FAILURE = "failure"
@@ -60,7 +61,7 @@ AWAITS_APPROVAL = "Waiting for approval, nothing was changed."
 
 
 @dataclass(kw_only=True)
-class Plan:
+class Plan(Generic[Found]):
     """The result of :meth:`Change.plan`.
 
     Attributes:
@@ -73,6 +74,10 @@ class Plan:
         state: JSON values to store in the cluster lock, for a retry and for the rollback.
         seconds: Upper limit of the change's duration. Outside a workflow, the lock expires after it.
         advice: What to do instead, if the plan has refusals.
+        found: What the plan has read, as an immutable value. A plan with refusals need not have it.
+        details: Lines that are shown after the plan.
+        measures: False if the change cannot affect the test clients of a `MeasuredChange`.
+        waits_for_move: False if the change cannot disturb a move from another server, although its runbook could.
     """
 
     actions: Sequence[str] = ()
@@ -85,19 +90,27 @@ class Plan:
     state: Mapping[str, Any] = field(default_factory=dict)
     seconds: float = 3600
     advice: Sequence[Advice] = ()
+    found: Found | None = None
+    details: Sequence[str] = ()
+    measures: bool = True
+    waits_for_move: bool = True
 
 
 @dataclass(frozen=True, kw_only=True)
-class Decision:
+class Decision(Generic[Found]):
     """The result of :meth:`Change.preflight`: whether the run continues, and the plan or the refusal as text."""
 
     text: str
     go: bool = False
     needs_approval: bool = False
+    found: Found | None = None
+    is_refused: bool = False
 
 
-class Change(ABC, Generic[Options, Outputs]):
+class Change(ABC, Generic[Options, Outputs, Found]):
     """One attempt to change a cluster. A subclass supplies `plan`, `apply`, `verify` and `outputs`.
+
+    The last three get the plan's `found`. Attributes of a subclass hold only the progress of `apply`.
 
     Attributes:
         declaration: The runbook's rules, including the function that rolls it back.
@@ -113,32 +126,34 @@ class Change(ABC, Generic[Options, Outputs]):
     polls_stop_reason: ClassVar[bool] = False
     always_asks: ClassVar[bool] = False
     verified = False
+    _failure = ""
+    _adds_guard_events = True
     held: HeldLock
 
     def __init__(self, options: Options) -> None:
         self.options = options
         self.cluster = options.cluster
-        self.workflow: str = getattr(options, "workflow", "")
-        self.dry_run = bool(getattr(options, "dry_run", False))
+        self.workflow = options.workflow or ""
+        self.dry_run = options.dry_run
         self.stop_reason: Callable[[], str] = stop_on_sigterm() if self.polls_stop_reason else lambda: ""
 
     @abstractmethod
-    def plan(self) -> Plan:
+    def plan(self) -> Plan[Found]:
         """Read the cluster and decide what to do, without changing anything.
 
         After an interruption, `interrupted` has the state of the first plan, and the cluster may be half changed.
         """
 
     @abstractmethod
-    def apply(self) -> None:
+    def apply(self, found: Found) -> None:
         """Make the changes that are still missing."""
 
     @abstractmethod
-    def verify(self) -> None:
+    def verify(self, found: Found) -> None:
         """Read the result from the cluster, and raise StepError if it is not what was planned."""
 
     @abstractmethod
-    def outputs(self, summary: str) -> Outputs:
+    def outputs(self, summary: str, found: Found | None) -> Outputs:
         """Return the step's outputs, also after a refusal or a failure.
 
         Args:
@@ -152,7 +167,7 @@ class Change(ABC, Generic[Options, Outputs]):
         outcome = resolve_name(self.declaration.rollback)(self.kube, self.cluster, self.held.lock)
         return outcome if isinstance(outcome, str) else ""
 
-    def lock_refusals(self) -> list[str]:
+    def lock_refusals(self, found: Found | None = None) -> list[str]:
         """Return the reason why the run cannot take the cluster lock, if there is one."""
         return lock_refusals(self.resource, self.workflow) if self.declaration.cluster_lock else []
 
@@ -203,28 +218,37 @@ class Change(ABC, Generic[Options, Outputs]):
         with reporting_unchanged(unless=self.may_have_changed):
             plan = self._checked_plan()
             if plan.refusals:
-                raise self.refusal(plan, self.outputs(self.describe_refusal(plan)) if self.dry_run else None)
-            if self.dry_run:
-                if plan.nothing_to_do:
-                    offer_only()
-                return self.outputs(plan.nothing_to_do or self.describe(plan, DRY_RUN))
-            if not self.interrupted:
-                if plan.nothing_to_do:
-                    return self.outputs(plan.nothing_to_do)
-                if protection.asks_for_approval(self.options.namespace, self.cluster):
-                    return self.outputs(self._request_approval(plan))
-                approved_plan.require_covered(_scope(plan))
-                refuse_if_stopped(self.stop_reason)
+                outputs = self.outputs(self.describe_refusal(plan), plan.found) if self.dry_run else None
+                raise self.refusal(plan, outputs)
+            if summary := self._reason_to_end(plan):
+                return self.outputs(summary, plan.found)
         try:
             self._change(plan)
         except StepError as error:
+            self._failure = str(error)
             if error.outputs is None and not isinstance(error, Temporary):
                 with suppress(StepError):  # The error is more important than outputs that cannot be read.
-                    error.outputs = self.outputs("")
+                    error.outputs = self.outputs("", plan.found)
             raise
-        return self.outputs("")
+        return self.outputs("", plan.found)
 
-    def preflight(self, outputs: Callable[[Decision], PreflightOutputs]) -> PreflightOutputs:
+    def _reason_to_end(self, plan: Plan[Found]) -> str:
+        """Return the summary of a run that ends after its plan, or an empty string if the change is to be made."""
+        if self.dry_run:
+            if plan.nothing_to_do:
+                offer_only()
+            return plan.nothing_to_do or self._describe_plan(plan, DRY_RUN)
+        if self.interrupted:
+            return ""
+        if plan.nothing_to_do:
+            return plan.nothing_to_do
+        if protection.asks_for_approval(self.options.namespace, self.cluster):
+            return self._request_approval(plan)
+        approved_plan.require_covered(_scope(plan))
+        refuse_if_stopped(self.stop_reason)
+        return ""
+
+    def preflight(self, outputs: Callable[[Decision[Found]], PreflightOutputs]) -> PreflightOutputs:
         """Only plan, in the step that precedes a runbook's own approval. A later step calls `run`.
 
         Args:
@@ -233,55 +257,66 @@ class Change(ABC, Generic[Options, Outputs]):
         # Fail if the cluster's entry in the ConfigMap tiphys-clusters is unreadable, because it might require approval.
         resource = with_declared(self.kube, self.resource, strict=True)
         plan = self._checked_plan()
+        found = plan.found
         if plan.refusals:
-            raise self.refusal(plan, outputs(Decision(text=self.describe_refusal(plan))))
+            decision = Decision(text=self.describe_refusal(plan), found=found, is_refused=True)
+            raise self.refusal(plan, outputs(decision))
         if self.dry_run:
-            return outputs(Decision(text=plan.nothing_to_do or self.describe(plan, DRY_RUN)))
+            return outputs(Decision(text=plan.nothing_to_do or self._describe_plan(plan, DRY_RUN), found=found))
         asks = is_protected(resource.labels) if self.automatic else is_production(resource.labels)
         if asks or (self.always_asks and not plan.nothing_to_do):
-            return outputs(Decision(text=self._request_approval(plan), go=True, needs_approval=True))
-        return outputs(Decision(text=plan.nothing_to_do or self.describe(plan, ""), go=True))
+            return outputs(Decision(text=self._request_approval(plan), go=True, needs_approval=True, found=found))
+        return outputs(Decision(text=plan.nothing_to_do or self._describe_plan(plan, ""), go=True, found=found))
 
-    def refusal(self, plan: Plan, outputs: object) -> StepError:
+    def refusal(self, plan: Plan[Found], outputs: object) -> StepError:
         """Return the error for a plan with refusals."""
         return Refused.because(plan.refusals, outputs, plan.advice)
 
-    def describe_refusal(self, plan: Plan) -> str:
+    def describe_refusal(self, plan: Plan[Found]) -> str:
         """Format the refusals of a plan for a terminal."""
         return "\n".join([DRY_RUN_REFUSED if self.dry_run else REFUSED, *numbered(plan.refusals)])
 
-    def describe(self, plan: Plan, heading: str) -> str:
+    def _describe_plan(self, plan: Plan[Found], heading: str) -> str:
         """Format a plan for a terminal. `heading` is the sentence that says that nothing was changed, if any."""
         if plan.text:
-            return f"{heading} {plan.text}".lstrip()
-        actions = numbered(plan.actions or ["do nothing"])
-        warnings = _warning_lines(plan.warnings)
-        return "\n".join([f"{heading} On cluster {self.cluster} this would:".lstrip(), *actions, *warnings])
+            lines = [f"{heading} {plan.text}"]
+        elif plan.details and not plan.actions:
+            lines = [heading]
+        else:
+            actions = numbered(plan.actions or ["do nothing"])
+            lines = [f"{heading} On cluster {self.cluster} this would:", *actions, *_warning_lines(plan.warnings)]
+        return "\n".join([*lines, *plan.details]).lstrip()
 
     def observe(self) -> AbstractContextManager[object]:
         """Return a context that surrounds `apply`, `verify` and a rollback. `MeasuredChange` runs its clients in it."""
         return nullcontext()
 
-    def conclude(self) -> None:
+    def conclude(self, found: Found) -> None:
         """Finish a verified change while the lock is held. An error from here does not cause a rollback."""
 
-    def _checked_plan(self) -> Plan:
+    def _checked_plan(self) -> Plan[Found]:
         """Return the runbook's plan, with the refusals that apply to every change."""
-        plan = self.plan()
-        plan.refusals += self.automatic_refusals()
+        plan = self._own_plan()
+        plan = replace(plan, refusals=[*plan.refusals, *self.automatic_refusals()])
         if self.interrupted:
             log("run-resumed", cluster=self.cluster, since=self.interrupted.since)
         else:
-            plan.refusals += self.shared_refusals()
-            if not plan.nothing_to_do and self.disturbs_move():
-                reasons, advice = move_refusals(self.resource, changes_data="data" in self.declaration.changes)
-                plan.refusals += reasons
-                plan.advice = [*advice, *plan.advice]
-            if not (plan.nothing_to_do or plan.refusals):
-                _add_warnings(plan, self._primary_state_warnings())
+            plan = self._checked_for_start(plan)
         for warning in plan.warnings:
             log("warning-given", message=warning)
         return plan
+
+    def _own_plan(self) -> Plan[Found]:
+        return self.plan()
+
+    def _checked_for_start(self, plan: Plan[Found]) -> Plan[Found]:
+        plan = replace(plan, refusals=[*plan.refusals, *self._shared_refusals(plan.found)])
+        if plan.nothing_to_do:
+            return plan
+        if plan.waits_for_move and self._disturbs_move():
+            reasons, advice = move_refusals(self.resource, changes_data="data" in self.declaration.changes)
+            plan = replace(plan, refusals=[*plan.refusals, *reasons], advice=[*advice, *plan.advice])
+        return plan if plan.refusals else _with_warnings(plan, self._primary_state_warnings())
 
     def _primary_state_warnings(self) -> list[str]:
         is_repair = "data" in self.declaration.changes
@@ -290,20 +325,20 @@ class Change(ABC, Generic[Options, Outputs]):
                 return primary_state_warnings(self.snapshot.topology, self.credentials)
         return []
 
-    def _request_approval(self, plan: Plan) -> str:
+    def _request_approval(self, plan: Plan[Found]) -> str:
         """Record what the approval will cover, and return the text that shows it."""
         terms = approved_plan.request(_scope(plan), plan.may_grow)
-        return "\n".join([self.describe(plan, AWAITS_APPROVAL), *wrapped(terms, indent=0)])
+        return "\n".join([self._describe_plan(plan, AWAITS_APPROVAL), *wrapped(terms, indent=0)])
 
-    def disturbs_move(self) -> bool:
+    def _disturbs_move(self) -> bool:
         """Return whether the planned change must wait for a move from another server. A repair never has to."""
         rules = self.declaration
         if rules.during_move or not (rules.moves_primary or "data" in rules.changes) or not active_move(self.resource):
             return False
         return not rules.cures or self.snapshot.topology.is_whole
 
-    def shared_refusals(self) -> list[str]:
-        return self.lock_refusals()
+    def _shared_refusals(self, found: Found | None = None) -> list[str]:
+        return self.lock_refusals(found)
 
     def may_have_changed(self) -> bool:
         """Return whether an earlier attempt may have left something for the exit handler."""
@@ -317,7 +352,8 @@ class Change(ABC, Generic[Options, Outputs]):
         except StepError:
             return True
 
-    def _change(self, plan: Plan) -> None:
+    def _change(self, plan: Plan[Found]) -> None:
+        found = cast(Found, plan.found)
         with self._locked(plan), ExitStack() as stack:
             if self.declaration.joins_members:
                 stack.enter_context(guarding_joins(self.kube, self.cluster))
@@ -327,33 +363,33 @@ class Change(ABC, Generic[Options, Outputs]):
                 raise StepError(self.after_failure(str(failure)))
             try:
                 stack.enter_context(self.observe())
-                self.apply()
-                self.verify()
+                self.apply(found)
+                self.verify(found)
             except Temporary:
                 raise  # Either a retry resumes the change, or the exit handler rolls it back.
             except StepError as error:
                 error.args = (self.after_failure(str(error)),)
                 raise
             self.verified = True
-            self.conclude()
+            self.conclude(found)
             if self.declaration.joins_members:
                 self._check_joined_members()
 
     def _check_joined_members(self) -> None:
         if not self.declaration.cures:
             warn_of_unsound_members(self.kube, self.cluster)
-        # A restore deploys its cluster first, and adds the guard's events when it has loaded the data.
-        if RESTORE_VARIABLE not in os.environ:
+        if self._adds_guard_events:
             update_guard_events(self.kube, self.cluster)
 
     @contextmanager
-    def _locked(self, plan: Plan) -> Iterator[None]:
+    def _locked(self, plan: Plan[Found]) -> Iterator[None]:
         """Hold the cluster lock. Fail if it cannot be released, because no exit handler follows a success."""
         if not self.declaration.cluster_lock:
             yield
             return
         workflow, name = self.workflow, self.declaration.name
-        with hold_lock(self.kube, self.cluster, workflow, name, state=plan.state, expires_after=plan.seconds) as held:
+        state = with_rollback_mark(plan.state)
+        with hold_lock(self.kube, self.cluster, workflow, name, state=state, expires_after=plan.seconds) as held:
             self.held = held
             yield
             held.keep()
@@ -386,11 +422,10 @@ def _warning_lines(warnings: Sequence[str]) -> list[str]:
     return [line for warning in warnings for line in wrapped(f"warning: {warning}")]
 
 
-def _add_warnings(plan: Plan, warnings: Sequence[str]) -> None:
-    plan.warnings = [*plan.warnings, *warnings]
-    if plan.text:
-        plan.text = "\n".join([plan.text, *_warning_lines(warnings)])
+def _with_warnings(plan: Plan[Found], warnings: Sequence[str]) -> Plan[Found]:
+    text = "\n".join([plan.text, *_warning_lines(warnings)]) if plan.text else ""
+    return replace(plan, warnings=[*plan.warnings, *warnings], text=text)
 
 
-def _scope(plan: Plan) -> Collection[str]:
+def _scope(plan: Plan[Found]) -> Collection[str]:
     return plan.actions if plan.scope is None else plan.scope

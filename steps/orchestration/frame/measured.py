@@ -13,7 +13,7 @@ from steps.core.errors import StepError, Temporary, VerdictFail
 from steps.core.report.text import counted
 from steps.drills.workload.measure import RESTART_INTERVAL_SECONDS, WorkloadMeasurement, endpoint_to_watch
 from steps.drills.workload.verification import clear_unless_diverged
-from steps.orchestration.frame.change import Change, Options, Outputs
+from steps.orchestration.frame.change import Change, Found, Options, Outputs, Plan
 from steps.orchestration.measured import MeasuredRun
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 NO_ROUTER = "no Router is ready, so downtime cannot be measured; check the Router pods, or set measure=false"
 
 
-class MeasuredChange(Change[Options, Outputs], MeasuredRun):
+class MeasuredChange(Change[Options, Outputs, Found], MeasuredRun):
     """A change with the option `measure`, and optionally `app_url` and `app_verify_tls`.
 
     The step fails with the verdict FAIL if an acknowledged write is missing on a member.
@@ -30,7 +30,7 @@ class MeasuredChange(Change[Options, Outputs], MeasuredRun):
     Attributes:
         interval: Seconds between the writes of each client.
         completed: The start of a sentence that says that the change itself succeeded.
-        measures: Whether the clients run. `plan` may turn it off if the change cannot affect them.
+        measures: Whether the clients run. They do not if the option or the plan says so.
     """
 
     interval = RESTART_INTERVAL_SECONDS
@@ -39,7 +39,7 @@ class MeasuredChange(Change[Options, Outputs], MeasuredRun):
 
     def __init__(self, options: Options) -> None:
         super().__init__(options)
-        self.measures = bool(getattr(options, "measure", False))
+        self.measures = options.measure
         self.events = []
         self.writes = None
         self.impact = None
@@ -47,16 +47,23 @@ class MeasuredChange(Change[Options, Outputs], MeasuredRun):
 
     @cached_property
     def app_endpoint(self) -> AppEndpoint | None:
-        if not hasattr(self.options, "app_url"):
+        options = self.options
+        if options.app_verify_tls is None:  # The runbook does not monitor an application.
             return None
-        values = vars(self.options)
-        url, verify_tls = values["app_url"], values["app_verify_tls"]
-        return endpoint_to_watch(self.kube, self.cluster, url, verify_tls, measure=values["measure"])
+        return endpoint_to_watch(
+            self.kube, self.cluster, options.app_url, options.app_verify_tls, measure=options.measure
+        )
 
-    def shared_refusals(self) -> list[str]:
+    def _own_plan(self) -> Plan[Found]:
+        plan = super()._own_plan()
+        self.measures = self.measures and plan.measures
+        return plan
+
+    def _shared_refusals(self, found: Found | None = None) -> list[str]:
         self.app_endpoint  # noqa: B018 (an invalid URL must also fail a dry run)
+        refusals = super()._shared_refusals(found)
         has_no_router = self.measures and not self.snapshot.ready_routers
-        return [*super().shared_refusals(), *([NO_ROUTER] if has_no_router else [])]
+        return [*refusals, NO_ROUTER] if has_no_router else refusals
 
     @contextmanager
     def observe(self) -> Iterator[None]:
@@ -83,7 +90,7 @@ class MeasuredChange(Change[Options, Outputs], MeasuredRun):
                         self.measure()
                 raise
 
-    def conclude(self) -> None:
+    def conclude(self, found: Found) -> None:
         impact = self.measure()
         if impact is None:
             if self.resumed:

@@ -70,11 +70,8 @@ BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
 def _configuration(inspection: Inspection) -> list[Finding]:
     findings = config_drift.judge_wanted_settings(inspection.servers, inspection.mycnf, inspection.config)
     if inspection.config is None:
-        findings.append(
-            unknown(
-                "configuration", inspection.config_error, f"kubectl get configmap {config_map(inspection.facts.name)}"
-            )
-        )
+        command = f"kubectl get configmap {config_map(inspection.facts.name)}"
+        findings.append(unknown("configuration", inspection.config_error, command, needs_namespace=True))
     return findings
 
 

@@ -11,7 +11,8 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.client import Kube
 from steps.cluster.health.storage import DISK_HIGH, Volume, format_size, resize_advice
 from steps.cluster.resource import Cluster
-from steps.core.advice import Advice, submit
+from steps.core.advice import Advice
+from steps.core.submission import submit
 
 
 def with_remedies(kube: Kube, cluster: Cluster, credentials: Credentials, volumes: Sequence[Volume]) -> list[Volume]:

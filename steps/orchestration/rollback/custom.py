@@ -26,6 +26,12 @@ MARK = "tiphys.dev/rollback"
 """Key in a lock's state that says that the lock must not be released without the rollback."""
 
 
+def with_rollback_mark(state: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the state for a lock, with `MARK` if the step's template names a rollback."""
+    function = os.environ.get(FUNCTION)
+    return {**state, MARK: function} if function else state
+
+
 @contextmanager
 def hold_lock(
     kube: Kube,
@@ -43,7 +49,7 @@ def hold_lock(
     from steps.cluster.locks import hold
 
     function = os.environ.get(FUNCTION)
-    state = {**(state or {}), MARK: function} if function else state
+    state = with_rollback_mark(state or {})
     with hold.hold_lock(kube, cluster, workflow, runbook, state=state, expires_after=expires_after) as held:
         try:
             yield held

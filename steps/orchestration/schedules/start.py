@@ -15,9 +15,10 @@ from steps.cluster.policy.declared import CONFIG_MAP, read_declarations
 from steps.cluster.policy.own_keys import allows_pruning
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, SCRATCH_LABEL
-from steps.core.advice import Advice, Risk, manual, submit
+from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
+from steps.core.submission import submit
 from steps.core.timestamps import parse_time
 from steps.orchestration.manifest import TRIGGER_LABEL, run_manifest
 

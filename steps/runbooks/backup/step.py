@@ -44,7 +44,7 @@ from steps.cluster.restarts.soundness import without
 from steps.cluster.spec.source import SourceSpec
 from steps.cluster.topology import QUEUES_SQL, Topology, read_topology
 from steps.cluster.waiting import ClusterSnapshot
-from steps.core.advice import check_cluster, offer, submit
+from steps.core.advice import check_cluster, offer
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.log import log
@@ -52,6 +52,7 @@ from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import poll
 from steps.core.rate_limit import RateLimiter
 from steps.core.report.text import join_names
+from steps.core.submission import submit
 from steps.core.termination import fail_on_sigterm
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.backup.physical import PhysicalOptions, require_key, write_physical_backup

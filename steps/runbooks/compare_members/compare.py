@@ -7,6 +7,7 @@ from collections.abc import Callable
 from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.cluster.topology import Member, Topology, executed_gtids
 from steps.core.errors import Temporary
 from steps.core.log import Progress, log
@@ -47,7 +48,7 @@ def _lacking(member: Member, other: Member, credentials: Credentials, seconds: f
     wanted = executed_gtids(other.address, other.pod, credentials, timeout=5)
     with session(member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=seconds + 10) as connection:
         query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
-        query(connection, "DO WAIT_FOR_EXECUTED_GTID_SET(%s, %s)", [wanted, seconds])
+        wait_for_gtids(connection, wanted, seconds)
         return GtidSet.parse(wanted) - GtidSet.parse(query(connection, "SELECT @@global.gtid_executed")[0][0])
 
 

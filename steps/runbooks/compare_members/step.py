@@ -18,9 +18,8 @@ from steps.clients.mysql.name_pattern import PATTERNS, NamePattern, quote_if_nee
 from steps.cluster import client
 from steps.cluster import options as shared
 from steps.cluster.credentials import root_credentials
-from steps.cluster.different_rows import ANNOTATION, DifferentRows
 from steps.cluster.divergence import MemberComparison
-from steps.cluster.topology import Member, read_topology
+from steps.cluster.topology import DIFFERENT_ROWS, DifferentRows, Member, read_topology
 from steps.cluster.waiting import read_cluster
 from steps.core.advice import check_cluster
 from steps.core.declare import TargetOptions, option_field, parameter, step
@@ -108,8 +107,8 @@ def compare_members(options: CompareMembersOptions) -> CompareMembersOutputs:
         )
     resource = kube.cluster(cluster)
     record = _record(DifferentRows.of(resource), state, members, f"{options.include or ''} {options.exclude or ''}")
-    if record or {PROGRESS, ANNOTATION} & resource.annotations.keys():
-        store({PROGRESS: None, ANNOTATION: record})
+    if record or {PROGRESS, DIFFERENT_ROWS} & resource.annotations.keys():
+        store({PROGRESS: None, DIFFERENT_ROWS: record})
     summary = state.summary(cluster, sorted(member.pod for member in members), members[0].pod, namespace)
     log("comparison-finished", verdict=state.verdict, tables=state.tables, rows=state.rows, summary=summary)
     outputs = CompareMembersOutputs(state.verdict, ",".join(state.minority), "\n".join(state.lines), plan)

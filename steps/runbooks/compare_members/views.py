@@ -30,6 +30,7 @@ from steps.backups.dumping.snapshot import (
 from steps.backups.dumping.watchdog import mark_sessions, read_waiters, watch_snapshot
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session, translate_error
 from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.cluster.topology import Member
 from steps.core.errors import Temporary
 from steps.core.log import log
@@ -226,7 +227,7 @@ def _hold_ahead(readers: Sequence[Reader], holds: Sequence[ApplierHold], earlier
         for hold in holds:
             hold.stop_before(Gtid(coming.source, coming.number + lead))
         past = Gtid(coming.source, coming.number + lead + max(reader.workers for reader in readers) + 1)
-        if not query(primary.connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, %s)", [str(past), HOLD_SECONDS])[0][0]:
+        if wait_for_gtids(primary.connection, str(past), HOLD_SECONDS):
             return
     for hold in holds:
         hold.release()
@@ -270,7 +271,7 @@ def _reach(reader: Reader, gtids: GtidSet, hold: ApplierHold | None) -> bool:
     """Wait until a member has applied `gtids`. Give up if it makes no progress, because the hold may be the cause."""
     applied = None
     for _ in poll(CATCH_UP_SECONDS, interval=0):
-        if not query(reader.connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, %s)", [str(gtids), HOLD_SECONDS])[0][0]:
+        if wait_for_gtids(reader.connection, gtids, HOLD_SECONDS):
             return True
         previous, applied = applied, reader.executed()
         if applied == previous:

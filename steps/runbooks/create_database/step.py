@@ -2,11 +2,13 @@
 
 import json
 import re
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence, Set
+from dataclasses import dataclass, field, replace
 from urllib.parse import quote
 
 import click
 
+from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Connection, query, quoted, session
 from steps.clients.mysql.password_hash import hash_like, matches
 from steps.cluster import options as shared
@@ -31,11 +33,12 @@ from steps.cluster.secret_advice import (
     rotation_advice,
 )
 from steps.cluster.spec.innodbcluster import new_password
-from steps.core.advice import Advice, Risk, manual, offer, submit
+from steps.core.advice import Advice, Risk, manual, offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.parameters import OBJECT_NAME
 from steps.core.report.text import wrapped
+from steps.core.submission import submit
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.create_database import names
 from steps.runbooks.create_database.runbook import RUNBOOK
@@ -66,93 +69,139 @@ class CreateDatabaseOutputs:
     secret: str = parameter("Name of the Secret with the connection details.", is_global=True)
 
 
-class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs]):
-    declaration = RUNBOOK
-    secret = result = ""
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What exists already of the database, the account and the Secret.
 
-    def plan(self) -> Plan:
-        self.database = names.database_name(self.options.database)
-        if (primary := self.snapshot.topology.primary) is None:
-            return Plan(refusals=[f"the group needs one primary ({self.snapshot.topology.summary()})"])
+    Attributes:
+        pattern: The database's name in a grant.
+        similar: The databases whose names differ from `database` at most in case.
+        account: The first of the `accounts` with the user's name, or an empty one.
+        stored: The Secret, if it exists.
+        values: The content of the account's Secret, or only a new password.
+        in_sync: Whether the account has `password`.
+        unfinished: The digest of the account's hash when an interrupted run created the Secret.
+    """
+
+    database: str
+    pattern: str
+    user: str
+    secret: str
+    similar: Sequence[str]
+    has_schema: bool
+    accounts: Sequence[Account] = field(repr=False)
+    account: Account = field(repr=False)
+    wanted: Set[str]
+    granted: Set[str]
+    stored: Object | None = field(repr=False)
+    values: Mapping[str, str] = field(repr=False)
+    password: str = field(repr=False)
+    in_sync: bool
+    unfinished: str | None
+
+
+class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found]):
+    declaration = RUNBOOK
+    result = ""
+
+    def plan(self) -> Plan[_Found]:
+        database = names.database_name(self.options.database)
+        primary = self.snapshot.topology.primary
+        if primary is None:
+            return _refusal(f"the group needs one primary ({self.snapshot.topology.summary()})")
         if reasons := self.snapshot.cluster_set.replica_refusals(self.cluster, "create the database on that one"):
             return Plan(refusals=reasons)
         if not self.snapshot.ready_routers:
-            add = submit("scale-cluster", "Add Routers, then run this runbook again.", cluster=self.cluster, routers=2)
-            return _refusal("no Router is ready for the application", *([] if self.resource.router_count else [add]))
+            return self._refusal_without_router()
         with primary_session(self.kube, self.cluster, self.credentials) as connection:
-            self._read(connection)
-        if refused := self._check_ownership() or self._check_grants() or self._check_password(primary.pod):
-            return refused
-        user, old = self.user, self.account.host
-        needed = {
-            f"create the database {self.database}": not self.has_schema,
-            f"store a generated password in Secret {self.secret}": not self.stored or self.unfinished,
-            f"create the account {user}@%": not old,
-            f"add that password to {user}@%, and keep its current one": old and not self.in_sync,
-            f"give {user}@% {self.options.access} access to {self.database}": self.wanted - self.granted,
-        }
-        if actions := [action for action, is_needed in needed.items() if is_needed]:
-            if self.dry_run and not self.lock_refusals():  # The default advice would warn of a loss of data.
-                offer(shared.resubmit(RUNBOOK.name, self.options, "The dry run found no obstacle."))
-            others = [] if self.has_schema else self.similar
-            warnings = [f"The database {each} differs only in case." for each in others]
-            if not self.has_schema and self.options.access != "owner":
-                warnings.append(f"The database {self.database} does not exist, so it is created empty. Check its name.")
-            return Plan(actions=actions, warnings=warnings)
-        self.verify()
-        return Plan(nothing_to_do=f"Nothing was changed.\n{self.result}")
+            found = self._read(connection, database)
+        if reason := self._ownership_obstacle(found) or _grant_obstacle(found):
+            return Plan(found=found, refusals=[reason])
+        if refused := self._password_refusal(found, primary.pod):
+            return replace(refused, found=found)
+        actions = self._missing_actions(found)
+        if not actions:
+            self.verify(found)
+            return Plan(found=found, nothing_to_do=f"Nothing was changed.\n{self.result}")
+        if self.dry_run and not self.lock_refusals():  # The default advice would warn of a loss of data.
+            offer(shared.resubmit(RUNBOOK.name, self.options, "The dry run found no obstacle."))
+        return Plan(found=found, actions=actions, warnings=self._warnings(found))
 
-    def _read(self, connection: Connection) -> None:
+    def _refusal_without_router(self) -> Plan[_Found]:
+        reason = "no Router is ready for the application"
+        if self.resource.router_count:
+            return _refusal(reason)
+        why = "Add Routers, then run this runbook again."
+        return _refusal(reason, submit("scale-cluster", why, cluster=self.cluster, routers=2))
+
+    def _read(self, connection: Connection, database: str) -> _Found:
         [(folds_case, is_literal)] = query(connection, "SELECT @@lower_case_table_names, @@partial_revokes")
-        self.database = self.database.lower() if folds_case else self.database
-        self.pattern = self.database if is_literal else re.sub(r"([_%\\])", r"\\\1", self.database)
-        self.user = names.user_name(self.options.user, self.database, self.options.access)
-        self.secret = self.options.secret or self._default_secret()
-        self.similar = [db for (db,) in query(connection, "SHOW DATABASES") if db.lower() == self.database.lower()]
-        self.has_schema = self.database in self.similar
-        self.accounts = read_accounts(connection, self.user)
-        self.account = next(iter(self.accounts), Account())
-        self.wanted = PRIVILEGES[self.options.access]
-        self.granted = {row[2] for row in query(connection, _GRANTS) if row[:2] == (f"'{self.user}'@'%'", self.pattern)}
-        self.stored = self.kube.find("secrets", self.secret)
+        if folds_case:
+            database = database.lower()
+        pattern = database if is_literal else re.sub(r"([_%\\])", r"\\\1", database)
+        user = names.user_name(self.options.user, database, self.options.access)
+        similar = [name for (name,) in query(connection, "SHOW DATABASES") if name.lower() == database.lower()]
+        accounts = read_accounts(connection, user)
+        account = accounts[0] if accounts else Account()
+        secret = self.options.secret or self._default_secret(user)
+        stored = self.kube.find("secrets", secret)
+        if stored and is_secret_of(stored, self.cluster, user):
+            values = self.kube.secret(secret)
+            unfinished = stored["metadata"]["annotations"].get(UNFINISHED)
+        else:
+            values = {"password": new_password()}
+            unfinished = None
+        password = values.get("password", "")
+        return _Found(
+            database=database,
+            pattern=pattern,
+            user=user,
+            secret=secret,
+            similar=similar,
+            has_schema=database in similar,
+            accounts=accounts,
+            account=account,
+            wanted=PRIVILEGES[self.options.access],
+            granted={row[2] for row in query(connection, _GRANTS) if row[:2] == (f"'{user}'@'%'", pattern)},
+            stored=stored,
+            values=values,
+            password=password,
+            in_sync=matches(account.hash, password),
+            unfinished=unfinished,
+        )
 
-    def _default_secret(self) -> str:
+    def _default_secret(self, user: str) -> str:
         """Return the default name, or one with a digest if another account, such as my-app for my_app, has taken it."""
-        usual, unique = default_secret(self.cluster, self.user), digest_secret(self.cluster, self.user)
+        usual = default_secret(self.cluster, user)
+        unique = digest_secret(self.cluster, user)
         annotations = ((self.kube.find("secrets", usual) or {}).get("metadata") or {}).get("annotations") or {}
         owner_cluster, _, owner = annotations.get(ACCOUNT, "").partition("/")
-        is_taken = owner_cluster == self.cluster and owner != self.user
+        is_taken = owner_cluster == self.cluster and owner != user
         return unique if is_taken or self.kube.find("secrets", unique) else usual
 
-    def _check_ownership(self) -> Plan | None:
-        user, first = self.user, self.account.secret
-        if hosts := [each.host for each in self.accounts if not each.secret or each.host != "%"]:
-            return _refusal(f"create-database did not create the account {user}@{hosts[0]}; set user to another name")
-        if self.stored and not is_secret_of(self.stored, self.cluster, user):
-            return _refusal(f"Secret {self.secret} was not created for {user} on {self.cluster}; set another secret")
-        # In a restored copy, the account names the Secret of the source cluster.
-        other = self.kube.find("secrets", first) if first != self.secret and not OBJECT_NAME.problem(first) else None
+    def _ownership_obstacle(self, found: _Found) -> str:
+        """Return why the account or the Secret belongs to someone else, if it does."""
+        user = found.user
+        if hosts := [each.host for each in found.accounts if not each.secret or each.host != "%"]:
+            return f"create-database did not create the account {user}@{hosts[0]}; set user to another name"
+        if found.stored and not is_secret_of(found.stored, self.cluster, user):
+            return f"Secret {found.secret} was not created for {user} on {self.cluster}; set another secret"
+        first = found.account.secret
+        names_other_secret = first != found.secret and not OBJECT_NAME.problem(first)
+        other = self.kube.find("secrets", first) if names_other_secret else None
+        # In a restored copy, the account names the Secret of the source cluster, which is no obstacle.
         if other and is_secret_of(other, self.cluster, user):
-            return _refusal(f"{user} already has the Secret {first}; set secret={first}, or set user to another name")
-        self.values = self.kube.secret(self.secret) if self.stored else {"password": new_password()}
-        if others := {self.account.database, self.values.get("database", "")} - {"", self.database}:
-            return _refusal(f"{user} belongs to the database {min(others)}; set user to another name")
-        return None
+            return f"{user} already has the Secret {first}; set secret={first}, or set user to another name"
+        if others := {found.account.database, found.values.get("database", "")} - {"", found.database}:
+            return f"{user} belongs to the database {min(others)}; set user to another name"
+        return ""
 
-    def _check_grants(self) -> Plan | None:
-        if extra := ", ".join(sorted(self.granted - self.wanted)):
-            return _refusal(f"{self.user} has {extra}, which this runbook never revokes; set user to another name")
-        if len(self.pattern) > 64:
-            return _refusal("a grant allows 64 characters, with _ and % counted twice; choose a shorter database name")
-        return None
-
-    def _check_password(self, primary: str) -> Plan | None:
-        user, secret, account, namespace = self.user, self.secret, self.account, self.kube.namespace
-        self.password = self.values.get("password", "")
-        self.in_sync = matches(account.hash, self.password)
-        self.unfinished = self.stored["metadata"]["annotations"].get(UNFINISHED) if self.stored else None
-        is_stale = self.stored and not self.in_sync and self.unfinished != digest(account.hash)
-        if not self.password or (is_stale and account.secret != secret):
+    def _password_refusal(self, found: _Found, primary: str) -> Plan[_Found] | None:
+        user, secret, account = found.user, found.secret, found.account
+        namespace = self.kube.namespace
+        was_interrupted = found.unfinished == digest(account.hash)
+        is_stale = found.stored and not found.in_sync and not was_interrupted
+        if not found.password or (is_stale and account.secret != secret):
             action = f"Delete it, then run this runbook again:\nkubectl delete secret {secret} -n {namespace}"
             advice = manual(action, f"The password in Secret {secret} may have leaked, so it is not reused.")
             return _refusal(f"the account or the password of Secret {secret} no longer exists", advice)
@@ -161,63 +210,96 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs]):
             if digest(account.hash) in restored_passwords(self.resource):
                 ways = restored_password_advice(self.resource, APPLICATION + secret, has_old=account.has_old)
             return _refusal(f"Secret {secret} and MySQL disagree about the password of {user}", *ways)
-        if account.has_old and not self.in_sync:
+        if account.has_old and not found.in_sync:
             command = sql_command(namespace, primary, f"ALTER USER {quoted(user)}@`%` DISCARD OLD PASSWORD")
             action = f"If no client uses the older one, discard it and run this runbook again:\n{command}"
             advice = manual(action, "MySQL keeps at most two passwords.", Risk.DOWNTIME)
             return _refusal(f"Secret {secret} needs a new password, but {user} already has two", advice)
         return None
 
-    def apply(self) -> None:
+    def _missing_actions(self, found: _Found) -> list[str]:
+        actions = []
+        if not found.has_schema:
+            actions.append(f"create the database {found.database}")
+        if not found.stored or found.unfinished:
+            actions.append(f"store a generated password in Secret {found.secret}")
+        if not found.account.host:
+            actions.append(f"create the account {found.user}@%")
+        elif not found.in_sync:
+            actions.append(f"add that password to {found.user}@%, and keep its current one")
+        if found.wanted - found.granted:
+            actions.append(f"give {found.user}@% {self.options.access} access to {found.database}")
+        return actions
+
+    def _warnings(self, found: _Found) -> list[str]:
+        if found.has_schema:
+            return []
+        warnings = [f"The database {each} differs only in case." for each in found.similar]
+        if self.options.access != "owner":
+            warnings.append(f"The database {found.database} does not exist, so it is created empty. Check its name.")
+        return warnings
+
+    def apply(self, found: _Found) -> None:
         with primary_session(self.kube, self.cluster, self.credentials) as connection:
             # A statement that outlived its client behind a lock could run after the retry's, and RETAIN twice.
             query(connection, "SET SESSION lock_wait_timeout = 20")
-            if not self.has_schema:
-                query(connection, f"CREATE DATABASE IF NOT EXISTS {quoted(self.database)}")
-            if not self.stored:
-                self._create_secret()
-            if not self.in_sync:
-                verb, retain = ("ALTER", "RETAIN CURRENT PASSWORD") if self.account.host else ("CREATE", "")
+            if not found.has_schema:
+                query(connection, f"CREATE DATABASE IF NOT EXISTS {quoted(found.database)}")
+            if not found.stored:
+                self._create_secret(found)
+            if not found.in_sync:
+                verb, retain = ("ALTER", "RETAIN CURRENT PASSWORD") if found.account.host else ("CREATE", "")
                 sql = f"{verb} USER %s@'%' IDENTIFIED WITH caching_sha2_password AS %s {retain} ATTRIBUTE %s"
                 # Percent-encoding keeps quotes and backslashes out of the statement that MySQL rewrites for its log.
-                mark = json.dumps({"tiphys": {"database": quote(self.database), "secret": self.secret}})
-                query(connection, sql, [self.user, hash_like(_HASH_FORMAT, self.password), mark])
-            self.kube.annotate("secrets", self.secret, {UNFINISHED: None})
-            if missing := ", ".join(sorted(self.wanted - self.granted)):
-                query(connection, f"GRANT {missing} ON {quoted(self.pattern)}.* TO {quoted(self.user)}@'%'")
+                mark = json.dumps({"tiphys": {"database": quote(found.database), "secret": found.secret}})
+                query(connection, sql, [found.user, hash_like(_HASH_FORMAT, found.password), mark])
+            self.kube.annotate("secrets", found.secret, {UNFINISHED: None})
+            if missing := ", ".join(sorted(found.wanted - found.granted)):
+                query(connection, f"GRANT {missing} ON {quoted(found.pattern)}.* TO {quoted(found.user)}@'%'")
 
-    def _create_secret(self) -> None:
+    def _create_secret(self, found: _Found) -> None:
         host, port = f"{self.cluster}.{self.kube.namespace}.svc", str(ROUTER_RW_PORT)
-        values = {"host": host, "port": port, "database": self.database, "user": self.user, "password": self.password}
+        values = {"host": host, "port": port, "database": found.database}
+        values |= {"user": found.user, "password": found.password}
         encoded = {key: quote(value, safe="") for key, value in values.items()}
         values["uri"] = "mysql://{user}:{password}@{host}:{port}/{database}".format_map(encoded)
-        marks = {ACCOUNT: f"{self.cluster}/{self.user}", UNFINISHED: digest(self.account.hash)}
-        metadata = {"name": self.secret, "annotations": marks}
+        marks = {ACCOUNT: f"{self.cluster}/{found.user}", UNFINISHED: digest(found.account.hash)}
+        metadata = {"name": found.secret, "annotations": marks}
         self.kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": values})
 
-    def verify(self) -> None:
+    def verify(self, found: _Found) -> None:
         address = self.kube.service_address(self.cluster)
-        login = replace(self.credentials, user=self.user, password=self.password)
+        login = replace(self.credentials, user=found.user, password=found.password)
         try:
             with session(address, ROUTER_RW_PORT, login, what="the Router") as connection:
-                query(connection, f"USE {quoted(self.database)}")
+                query(connection, f"USE {quoted(found.database)}")
         except (Temporary, Refused):
             raise
         except StepError as error:
-            raise StepError(f"{self.user} cannot log in: {error.__cause__}. Check it with SHOW CREATE USER.") from error
-        text = f"{self.user}@% has {self.options.access} access to {self.database}, and logged in through the Router."
-        created = "" if self.has_schema else f"The database {self.database} was created. "
-        self.result = "\n".join([*wrapped(created + text), f"The connection details are in Secret {self.secret}."])
-        if self.account.has_old or (self.account.host and not self.in_sync):
-            why = f"The previous password of {self.user} still works. Discard it after all clients have the new one."
-            discard = rotation_advice(self.resource, APPLICATION + self.secret, why, discard_old=True)
+            raise StepError(
+                f"{found.user} cannot log in: {error.__cause__}. Check it with SHOW CREATE USER."
+            ) from error
+        text = f"{found.user}@% has {self.options.access} access to {found.database}, and logged in through the Router."
+        created = "" if found.has_schema else f"The database {found.database} was created. "
+        self.result = "\n".join([*wrapped(created + text), f"The connection details are in Secret {found.secret}."])
+        if found.account.has_old or (found.account.host and not found.in_sync):
+            why = f"The previous password of {found.user} still works. Discard it after all clients have the new one."
+            discard = rotation_advice(self.resource, APPLICATION + found.secret, why, discard_old=True)
             offer(replace(discard, risk=Risk.DOWNTIME))
 
-    def outputs(self, summary: str) -> CreateDatabaseOutputs:
-        return CreateDatabaseOutputs(summary=summary or self.result, secret=self.secret)
+    def outputs(self, summary: str, found: _Found | None) -> CreateDatabaseOutputs:
+        return CreateDatabaseOutputs(summary=summary or self.result, secret=found.secret if found else "")
 
 
-def _refusal(reason: str, *advice: Advice) -> Plan:
+def _grant_obstacle(found: _Found) -> str:
+    if extra := ", ".join(sorted(found.granted - found.wanted)):
+        return f"{found.user} has {extra}, which this runbook never revokes; set user to another name"
+    if len(found.pattern) > 64:
+        return "a grant allows 64 characters, with _ and % counted twice; choose a shorter database name"
+    return ""
+
+
+def _refusal(reason: str, *advice: Advice) -> Plan[_Found]:
     return Plan(refusals=[reason], advice=advice)
 
 

@@ -6,7 +6,7 @@ import re
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
 
-from steps.backups.binlogs.replay.channel import STATEMENT_SECONDS, executed
+from steps.backups.binlogs.replay.channel import STATEMENT_SECONDS
 from steps.backups.comparison.checksums import checksum_again, checksum_snapshot
 from steps.backups.comparison.differences import compare_inventories, describe_rows
 from steps.backups.comparison.inventory import Inventory, ObjectName, TableVersion, read_inventory, read_versions
@@ -14,14 +14,13 @@ from steps.backups.dump_format.ddl_reader import Statement
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.backups.loading.rows import Target
-from steps.backups.migration.channel import Channel
-from steps.backups.migration.source import Schemas, SourceServer, repeat_after_ddl
 from steps.clients.mysql.binlog.events import QUERY, Transaction
 from steps.clients.mysql.binlog.payload import plain_events
 from steps.clients.mysql.binlog.rows import TABLE_MAP, read_table_map
 from steps.clients.mysql.binlog.stream import SourceLost, follow
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.held_gtids import executed
 from steps.cluster.migration.status import Position, read_status
 from steps.cluster.repair.errant import with_uuids
 from steps.cluster.replication_wait import wait_until_applied
@@ -29,6 +28,8 @@ from steps.cluster.topology import Topology
 from steps.core.rate_limit import RateLimiter
 from steps.core.report.text import counted
 from steps.core.threads import map_in_threads
+from steps.migration.channel import Channel
+from steps.migration.source import Schemas, SourceServer, repeat_after_ddl
 
 READERS = 2
 _OLD_SPELLING = re.compile(r"(?<=utf8)mb3|(?<=int)\(\d+\)|(?<=year)\(4\)")

@@ -9,12 +9,13 @@ from pathlib import Path
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT
 from steps.cluster.migration.record import Move
-from steps.core.advice import check_cluster, manual, offer, submit
+from steps.core.advice import check_cluster, manual, offer
 from steps.core.declare import artifact, parameter
 from steps.core.outputs import outputs_folder
 from steps.core.report.page import render
 from steps.core.report.text import wrapped
 from steps.core.report.verdict import MARKS, Outcome
+from steps.core.submission import submit
 
 
 @dataclass(frozen=True)

@@ -4,37 +4,38 @@ from __future__ import annotations
 
 import time
 from contextlib import AbstractContextManager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
+from functools import cached_property
 from urllib.parse import quote, unquote
 
 import click
 
-from steps.backups.binlogs.replay.channel import executed
 from steps.backups.comparison.inventory import Inventory, read_inventory
 from steps.backups.loading.primary import find_primary
 from steps.backups.loading.read_only import writable
 from steps.backups.loading.rows import Target
-from steps.backups.migration.accounts import Accounts, choose_accounts, copy_accounts, with_lock
-from steps.backups.migration.channel import Channel, open_channel
-from steps.backups.migration.ending import freeze, open_cluster, settle
-from steps.backups.migration.other_writers import can_freeze, find_other_writers
-from steps.backups.migration.source import COUNTER, Schemas, SourceServer, read_position
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.held_gtids import executed
 from steps.cluster import options as shared
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.migration.record import Move, Phase, last_move, update
 from steps.cluster.migration.status import read_status
 from steps.cluster.replication_wait import wait_until_applied
 from steps.cluster.topology import read_topology
-from steps.core.advice import Risk, check_cluster, offer, take_offered
+from steps.core.advice import Risk, check_cluster, offer
 from steps.core.declare import option_field, parameter, step
-from steps.core.errors import Refused, StepError, Temporary
+from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.polling import poll
 from steps.core.report.text import join_names, wrapped
 from steps.core.termination import fail_on_sigterm
 from steps.core.threads import map_in_threads
+from steps.migration.accounts import Accounts, choose_accounts, copy_accounts, with_lock
+from steps.migration.channel import Channel, open_channel
+from steps.migration.ending import freeze, open_cluster, settle
+from steps.migration.other_writers import can_freeze, find_other_writers
+from steps.migration.source import COUNTER, Schemas, SourceServer, read_position
 from steps.orchestration.frame.change import Change, Decision, Plan
 from steps.runbooks.cut_over import writes
 from steps.runbooks.cut_over.comparison import Comparison, compare_definitions, is_untouched
@@ -71,6 +72,10 @@ class CutOverOptions(shared.RunOptions):
     def accepted_users(self) -> list[str]:
         return [name.strip() for name in (self.accept_users or "").split(",")]
 
+    def _earlier_comparison(self) -> tuple[str, str]:
+        """Return the cluster's own GTIDs before the preflight's comparison, and the summary of that comparison."""
+        return "", ""
+
 
 @dataclass(frozen=True, kw_only=True)
 class PreflightOptions(CutOverOptions):
@@ -84,145 +89,181 @@ class SwitchOptions(CutOverOptions):
     compared: str | None = option_field(
         type=Text("the result of a comparison", "A-Za-z0-9_:,./%~-", 100_000),
         default=None,
+        help="The output of cut-over-preflight, instead of compared-since and compared-summary.",
+    )
+    compared_since: str | None = option_field(
+        type=Text("a GTID set", "A-Za-z0-9_:,-", 100_000),
+        default=None,
         help="The output of cut-over-preflight. Without it, the step compares all rows itself.",
     )
+    compared_summary: str | None = option_field(default=None, help="The output of cut-over-preflight.")
+
+    def _earlier_comparison(self) -> tuple[str, str]:
+        if self.compared:
+            since, _, summary = self.compared.partition("/")
+            return since, unquote(summary)
+        return self.compared_since or "", self.compared_summary or ""
 
 
 @dataclass(frozen=True)
 class PreflightOutputs:
     go: bool = parameter("Whether the cut-over continues. False for a dry run.")
     needs_approval: bool = parameter("Whether the cut-over waits for approval, which every real run does.")
-    compared: str = parameter("The result of the comparison, for the next step.")
+    compared: str = parameter("The two outputs compared-since and compared-summary as one.")
     summary: str = parameter("The plan or the result.", is_global=True)
+    compared_since: str = parameter("The cluster's own GTIDs before the comparison, for the next step.", default="")
+    compared_summary: str = parameter("The result of the comparison, for the report.", default="")
 
 
-class CutOver(Change[CutOverOptions, CutOverOutputs]):
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read. A move that has already ended has only `move` and the earlier comparison.
+
+    Attributes:
+        instruction: What a person must do to make the source read-only. It is empty if the step can do that.
+        since: The group's own transactions before the comparison, or empty if the rows have not been compared.
+        comparison: The sentence about the result of that comparison.
+    """
+
+    move: Move
+    accounts: Accounts = field(default_factory=Accounts)
+    instruction: str = ""
+    since: str = ""
+    comparison: str = ""
+
+
+class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
     declaration = RUNBOOK
     always_asks = True
-    since = comparison = instruction = failure = ""
-    accounts = Accounts()
+    _copied_accounts: Accounts | None = None
 
-    def run(self) -> CutOverOutputs:
-        try:
-            return super().run()
-        except Refused:
-            raise
-        except StepError as error:
-            # If the cluster is open, replace the report and its advice, which were made without the error.
-            self.failure = str(error)
-            take_offered()
-            with suppress(StepError):
-                if (outputs := self.outputs("")).html and error.outputs:
-                    error.outputs = outputs
-            raise
+    @cached_property
+    def primary(self) -> Target:
+        return find_primary(self.kube, self.cluster)
 
-    def plan(self) -> Plan:
+    @cached_property
+    def source(self) -> SourceServer:
+        move = last_move(self.resource)
+        assert move is not None
+        return SourceServer.read(self.kube, move.secret, move.server)
+
+    def plan(self) -> Plan[_Found]:
         accepted = shared.accepted_findings(self.options.accept, [MISSING_MEMBERS])
-        self.since, _, text = (getattr(self.options, "compared", "") or "").partition("/")
-        self.comparison = unquote(text)
         move = last_move(self.resource)
         if not move or (move.phase == Phase.DONE and not move.has_cut_over):
             return Plan(refusals=[f"{self.cluster} does not follow a server: start a move with migrate-in"])
-        self.move = move
+        since, comparison = self.options._earlier_comparison()
+        found = _Found(move=move, since=since, comparison=comparison)
         if move.phase == Phase.DONE:
-            return Plan(nothing_to_do=report(move, self.kube.namespace).summary)
+            return Plan(found=found, nothing_to_do=report(move, self.kube.namespace).summary)
         if move.phase != Phase.FOLLOWING:
             return Plan(refusals=[f"the move is {move.phase}"], advice=[move.advice("Continue the move.")])
-        if (primary := self.snapshot.topology.primary) is None or not self.snapshot.ready_routers:
-            return Plan(refusals=[f"the cluster needs a primary and a Router ({self.snapshot.topology.summary()})"])
-        if not self.snapshot.topology.is_whole and MISSING_MEMBERS not in accepted:
-            reason = f"not all members are ONLINE ({self.snapshot.topology.summary()})"
+        topology = self.snapshot.topology
+        if topology.primary is None or not self.snapshot.ready_routers:
+            return Plan(refusals=[f"the cluster needs a primary and a Router ({topology.summary()})"])
+        if not topology.is_whole and MISSING_MEMBERS not in accepted:
+            reason = f"not all members are ONLINE ({topology.summary()})"
             cure = f"repair the cluster, or set accept={MISSING_MEMBERS}"
             return Plan(refusals=[f"{reason}: {cure}"], advice=[check_cluster(self.cluster)])
-        self.source = SourceServer.read(self.kube, move.secret, move.server)
-        target = Target(primary.address, self.credentials)
+        target = Target(topology.primary.address, self.credentials)
         with open_channel(target, move) as channel:
-            if not (status := channel.status()).is_applying or status.receiver == "No":
-                error = channel.failure(status)
-                return Plan(refusals=[str(error).rstrip(".")], advice=error.advice)
-            with self.source.session() as source:
-                plan = self._plan_switch(source, channel.connection)
-            if plan.refusals:
-                return plan
-            channel.catch_up(self.source, self.options.max_lag_seconds)
-            is_compared = bool(self.since) and is_untouched(channel, target, self.since)
-            if not is_compared and (differences := self._compare_rows(channel)):
-                return Plan(refusals=differences[:20], advice=[move.start_over()])
+            return self._plan_switch(found, target, channel)
+
+    def _plan_switch(self, found: _Found, target: Target, channel: Channel) -> Plan[_Found]:
+        status = channel.status()
+        if not status.is_applying or status.receiver == "No":
+            error = channel.failure(status)
+            return Plan(refusals=[str(error).rstrip(".")], advice=error.advice)
+        with self.source.session() as source:
+            accounts = choose_accounts(source, channel.connection, found.move)
+            others = find_other_writers(source, self.options.accepted_users)
+            found = replace(found, accounts=accounts, instruction=self._instruction(source, accounts))
+        warnings = list(filter(None, [found.instruction, *others.unchecked, *accounts.describe()]))
+        if refusals := [*accounts.obstacles, *others.obstacles]:
+            return Plan(refusals=refusals, warnings=warnings)
+        channel.catch_up(self.source, self.options.max_lag_seconds)
+        is_compared = bool(found.since) and is_untouched(channel, target, found.since)
+        if not is_compared:
+            comparison = Comparison(self.source, channel, self.snapshot.topology, self.credentials)
+            if differences := self._compare_rows(comparison):
+                return Plan(refusals=differences[:20], advice=[found.move.start_over()])
+            found = replace(found, since=comparison.since, comparison=comparison.summary)
         if self.dry_run:
             offer(shared.resubmit(RUNBOOK.name, self.options, "The copy equals the source.", Risk.DOWNTIME))
-        return plan
+        return Plan(
+            found=found,
+            actions=self._actions(found),
+            warnings=warnings,
+            details=wrapped(found.comparison),
+            seconds=self.options.wait_seconds + 3600,
+        )
 
-    def _compare_rows(self, channel: Channel) -> list[str]:
-        """Return the differences between the source and the copy. If there are none, let the cluster catch up."""
-        comparison = Comparison(self.source, channel, self.snapshot.topology, self.credentials)
-        started = time.monotonic()
-        if differences := comparison.run():
-            return differences
-        self.since = comparison.since
-        self.comparison = comparison.summary
-        # The comparison has slowed the applier, so allow time for the lag that it has caused.
-        extra_seconds = round(3 * (time.monotonic() - started))
-        channel.catch_up(self.source, self.options.max_lag_seconds + extra_seconds)
-        return []
+    def _instruction(self, source: Connection, accounts: Accounts) -> str:
+        """Return what a person must do to make the source read-only, or an empty string if the step can do it."""
+        if can_freeze(source):
+            return ""
+        instruction = (
+            f"{self.source.credentials.user} cannot make the source read-only. After the approval, set read_only "
+            "to 1 in the provider's parameters, or run as an administrator: SET PERSIST super_read_only = ON."
+        )
+        if exempt := join_names(writes.exempt_accounts(source, accounts, self.options.accepted_users)):
+            return f"{instruction} read_only is not enough while {exempt} can use SUPER or CONNECTION_ADMIN."
+        return instruction
 
-    def _plan_switch(self, source: Connection, target: Connection) -> Plan:
-        self.accounts = choose_accounts(source, target, self.move)
-        others = find_other_writers(source, self.options.accepted_users)
-        refusals = [*self.accounts.obstacles, *others.obstacles]
-        first = f"make {self.source} read-only, also across its restarts"
-        if not can_freeze(source):
+    def _actions(self, found: _Found) -> list[str]:
+        if found.instruction:
             first = f"wait until you make {self.source} read-only"
-            self.instruction = (
-                f"{self.source.credentials.user} cannot make the source read-only. After the approval, set read_only "
-                "to 1 in the provider's parameters, or run as an administrator: SET PERSIST super_read_only = ON."
-            )
-            if exempt := join_names(writes.exempt_accounts(source, self.accounts, self.options.accepted_users)):
-                self.instruction += f" read_only is not enough while {exempt} can use SUPER or CONNECTION_ADMIN."
-        actions = [
+        else:
+            first = f"make {self.source} read-only, also across its restarts"
+        return [
             first,
             "apply its last transaction, check the definitions, and copy the AUTO_INCREMENT counters and the accounts",
             "remove the channel, enable the events, and unlock the accounts, which cannot be undone",
         ]
-        warnings = list(filter(None, [self.instruction, *others.unchecked, *self.accounts.describe()]))
-        return Plan(actions=actions, refusals=refusals, warnings=warnings, seconds=self.options.wait_seconds + 3600)
 
-    def describe(self, plan: Plan, heading: str) -> str:
-        return "\n".join([super().describe(plan, heading), *wrapped(self.comparison)])
+    def _compare_rows(self, comparison: Comparison) -> list[str]:
+        """Return the differences between the source and the copy. If there are none, let the cluster catch up."""
+        started = time.monotonic()
+        if differences := comparison.run():
+            return differences
+        # The comparison has slowed the applier, so allow time for the lag that it has caused.
+        extra_seconds = round(3 * (time.monotonic() - started))
+        comparison.channel.catch_up(self.source, self.options.max_lag_seconds + extra_seconds)
+        return []
 
     def observe(self) -> AbstractContextManager[object]:
         return fail_on_sigterm()
 
-    def apply(self) -> None:
-        self.primary = find_primary(self.kube, self.cluster)
-        if self.move.phase == Phase.DONE:
+    def apply(self, found: _Found) -> None:
+        if found.move.phase == Phase.DONE:
             return
         try:
-            with open_channel(self.primary, self.move, patience=60) as channel:
-                move = self._close_source(channel)
-            self.move = open_cluster(self.kube, move, self.primary)
+            with open_channel(self.primary, found.move, patience=60) as channel:
+                move = self._close_source(found, channel)
+            open_cluster(self.kube, move, self.primary)
         except (Temporary, SystemExit):
             # Do not leave the applications without writes until a retry or the exit handler starts.
             with suppress(StepError):
                 self.roll_back()
             raise
 
-    def _close_source(self, channel: Channel) -> Move:
+    def _close_source(self, found: _Found, channel: Channel) -> Move:
         """Stop the source's writes, complete the copy, and record the point of no return."""
         # Do everything that can take long while the source still accepts writes.
-        move = copy_accounts(self.kube, self.move, self.primary, self.accounts)
+        move = copy_accounts(self.kube, found.move, self.primary, found.accounts)
         wait_until_applied(self.snapshot.topology, self.credentials, str(executed(channel.connection)))
         channel.catch_up(self.source, self.options.max_lag_seconds)
-        is_frozen_by_person = bool(self.instruction)
+        is_frozen_by_person = bool(found.instruction)
         if is_frozen_by_person:
-            move = self._wait_for_person(move, channel)
-        if not is_untouched(channel, self.primary, self.since):
+            move = self._wait_for_person(found, move, channel)
+        if not is_untouched(channel, self.primary, found.since):
             raise StepError("A client has changed the cluster's copy since the comparison.")
         with self.source.session() as source:
             if not is_frozen_by_person:
                 move = freeze(self.kube, move, source, self.workflow)
-            return self._complete_copy(move, source, channel)
+            return self._complete_copy(found, move, source, channel)
 
-    def _complete_copy(self, move: Move, source: Connection, channel: Channel) -> Move:
+    def _complete_copy(self, found: _Found, move: Move, source: Connection, channel: Channel) -> Move:
         """Copy what a read-only source still has. Any error here leaves a move that can be reverted."""
         target = channel.connection
         schemas = Schemas.of(move)
@@ -239,9 +280,9 @@ class CutOver(Change[CutOverOptions, CutOverOutputs]):
             raise StepError(f"The definitions differ: {'; '.join(differences[:20])}.")
         _raise_counters(target, theirs, ours)
         accounts = choose_accounts(source, target, move)
-        if accounts != self.accounts:  # The channel does not replicate changes of accounts.
+        if accounts != found.accounts:  # The channel does not replicate changes of accounts.
             move = copy_accounts(self.kube, move, self.primary, accounts)
-            self.accounts = accounts
+        self._copied_accounts = accounts
         for _ in quiet_period:
             writes.require_no_writes(self.source, source, schemas, last)
         if not writes.is_read_only(source, accounts, self.options.accepted_users):
@@ -250,36 +291,43 @@ class CutOver(Change[CutOverOptions, CutOverOutputs]):
         # The point of no return: after this record, a retry or a rollback opens the cluster.
         return update(self.kube, move, phase=Phase.OPENING, events=events)
 
-    def _wait_for_person(self, move: Move, channel: Channel) -> Move:
+    def _wait_for_person(self, found: _Found, move: Move, channel: Channel) -> Move:
         move = update(self.kube, move, phase=Phase.FREEZING, run=self.workflow, read_only=())
-        log("read-only-awaited", missing=f"make {self.source} read-only now", message=self.instruction)
+        log("read-only-awaited", missing=f"make {self.source} read-only now", message=found.instruction)
         writable_at = time.time()
         for _ in poll(self.options.wait_seconds, interval=0.25):
             if not (status := channel.status()).is_applying:
                 raise channel.failure(status)
             with suppress(Temporary), self.source.session() as source:  # A provider may restart the server.
-                if writes.is_read_only(source, self.accounts, self.options.accepted_users):
+                if writes.is_read_only(source, found.accounts, self.options.accepted_users):
                     return update(self.kube, move, frozen_at=writable_at)
                 writable_at = time.time()
-        raise StepError(f"The source was not made read-only within wait-seconds. {self.instruction}")
+        raise StepError(f"The source was not made read-only within wait-seconds. {found.instruction}")
 
-    def verify(self) -> None:
+    def verify(self, found: _Found) -> None:
+        move = last_move(self.kube.cluster(self.cluster)) or found.move
         with self.primary.session() as target:
-            if with_lock(target, self.move.unlock, locked=True) or read_status(target).receiver:
+            if with_lock(target, move.unlock, locked=True) or read_status(target).receiver:
                 raise StepError(f"{self.cluster} still has a locked account or the channel.")
             gtids = str(executed(target))
-        wait_until_applied(
-            read_topology(self.kube, self.cluster, credentials=self.credentials), self.credentials, gtids
+        topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
+        wait_until_applied(topology, self.credentials, gtids)
+
+    def outputs(self, summary: str, found: _Found | None) -> CutOverOutputs:
+        move = last_move(self.kube.cluster(self.cluster))
+        if not (move and move.has_cut_over):
+            return CutOverOutputs(0, "", summary, None)
+        details = [found.comparison, *(self._copied_accounts or found.accounts).describe()] if found else []
+        return report(move, self.kube.namespace, details, self._failure)
+
+    def preflight_outputs(self, decision: Decision[_Found]) -> PreflightOutputs:
+        found = decision.found
+        if found is None or not found.since:
+            return PreflightOutputs(decision.go, decision.needs_approval, "", decision.text)
+        both = f"{found.since}/{quote(found.comparison)}"
+        return PreflightOutputs(
+            decision.go, decision.needs_approval, both, decision.text, found.since, found.comparison
         )
-
-    def outputs(self, summary: str) -> CutOverOutputs:
-        if (move := last_move(self.kube.cluster(self.cluster))) and move.has_cut_over:
-            return report(move, self.kube.namespace, [self.comparison, *self.accounts.describe()], self.failure)
-        return CutOverOutputs(0, "", summary, None)
-
-    def preflight_outputs(self, decision: Decision) -> PreflightOutputs:
-        compared = f"{self.since}/{quote(self.comparison)}" if self.since else ""
-        return PreflightOutputs(decision.go, decision.needs_approval, compared, decision.text)
 
 
 def _raise_counters(target: Connection, source: Inventory, copy: Inventory) -> None:

@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 
-from steps.backups.migration.accounts import Accounts, with_grantees
-from steps.backups.migration.other_writers import find_other_writers
-from steps.backups.migration.source import Schemas, SourceServer, read_position
 from steps.clients.mysql.connection import Connection, query
 from steps.cluster.migration.status import Position
 from steps.core.errors import StepError
+from steps.migration.accounts import Accounts, with_grantees
+from steps.migration.other_writers import find_other_writers
+from steps.migration.source import Schemas, SourceServer, read_position
 
 _EXEMPTING = re.compile(r"GRANT [\w, ]*\b(SUPER|CONNECTION_ADMIN)\b")
 _HARMLESS = re.compile(r"(?i)(use \S+; )?(BEGIN$|COMMIT$|FLUSH |(INSERT INTO|UPDATE|DELETE FROM) `?mysql`?\.)")

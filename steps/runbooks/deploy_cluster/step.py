@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
 from typing import Any
 
@@ -130,75 +131,105 @@ class DeployClusterOutputs:
     git_change: str = parameter(gitops.OUTPUT_HELP, is_global=True, default="")
 
 
-class Deployment(Change[DeployOptions, DeployClusterOutputs]):
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read."""
+
+    started: float
+    deadline: float
+    request: ClusterRequest
+    existing: Cluster | None
+    leftover: Sequence[str]
+    patch: dict[str, Any]
+
+
+class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
     declaration = RUNBOOK
     result = DeployClusterOutputs(
         change="", primary="", members_online=0, drills="", router_address="", seconds=0, summary=""
     )
+    old: OldVolumes | None = None
+    ready: ClusterSnapshot | None = None
+    address = ""
 
-    def plan(self) -> Plan:
+    def __init__(self, options: DeployOptions) -> None:
+        super().__init__(options)
+        self._is_part_of_restore = stored_request.VARIABLE in os.environ
+        self._adds_guard_events = not self._is_part_of_restore  # A restore adds them when it has loaded the data.
+
+    def plan(self) -> Plan[_Found]:
         kube, cluster, servers = self.kube, self.cluster, self.options.servers
-        self.started = now()
-        self.existing = kube.find_cluster(cluster)
-        self.request = _guarded_if_new(kube, cluster, self.existing, self.options.request())
-        self.leftover = leftover_claims(kube, cluster, servers)
+        started = now()
+        existing = kube.find_cluster(cluster)
+        request = _guarded_if_new(kube, cluster, existing, self.options.request())
+        leftover = leftover_claims(kube, cluster, servers)
         unused = unused_claims(kube, cluster, servers)
         warnings = [even_count_warning(servers)]
-        if self.leftover:
-            warnings.append(describe_old_data(cluster, self.leftover))
+        if leftover:
+            warnings.append(describe_old_data(cluster, leftover))
         if unused:
             warnings.append(
                 f"PVC {', '.join(unused)} may contain newer data of the earlier cluster, which will be ignored. To use "
                 "that data, deploy as many servers as the earlier cluster had."
             )
-        if self.existing:
-            self.patch = _allowed_difference(kube, self.existing, self.request).patch
-            actions = _describe_patch(self.patch)
+        patch: dict[str, Any] = {}
+        if existing:
+            patch = _allowed_difference(kube, existing, request).patch
+            actions = _describe_patch(patch)
         else:
-            _valid_new_cluster(kube, cluster, self.request)
+            _valid_new_cluster(kube, cluster, request)
             actions = [f"create {cluster} with servers={servers} and routers={self.options.routers}"]
-            actions += [f"reuse the data of PVC {claim}" for claim in self.leftover]
+            actions += [f"reuse the data of PVC {claim}" for claim in leftover]
             actions += [f"ignore the data of PVC {claim}" for claim in unused]
         # In a restore, the approved plan is that of the restore, which includes its new cluster.
-        scope = () if stored_request.VARIABLE in os.environ else actions
+        scope = () if self._is_part_of_restore else actions
         actions = [*actions, "wait until the cluster is ready, and test a write"]
-        return Plan(actions=actions, scope=scope, warnings=list(filter(None, warnings)))
+        found = _Found(
+            started=started,
+            deadline=started + self.options.timeout_seconds,
+            request=request,
+            existing=existing,
+            leftover=leftover,
+            patch=patch,
+        )
+        return Plan(found=found, actions=actions, scope=scope, warnings=list(filter(None, warnings)))
 
-    def apply(self) -> None:
+    def apply(self, found: _Found) -> None:
         kube, cluster = self.kube, self.cluster
         servers, routers = self.options.servers, self.options.routers
-        change = create_or_update(kube, cluster, self.request)
-        git_change = gitops.announce(self.existing, self.patch.get("spec", {})) if self.existing else ""
+        change = create_or_update(kube, cluster, found.request)
+        git_change = gitops.announce(found.existing, found.patch.get("spec", {})) if found.existing else ""
         self.result = replace(self.result, change=change, git_change=git_change)
         # `resource` is first read here, because a new cluster did not exist before.
-        self.old = OldVolumes.of(kube, self.resource, self.credentials, servers)
+        old = self.old = OldVolumes.of(kube, self.resource, self.credentials, servers)
 
         def unmet(snapshot: ClusterSnapshot) -> str:
             missing = snapshot.missing(servers, routers)
-            return "; ".join(filter(None, [self.old.adopt(snapshot), missing])) if missing else ""
+            return "; ".join(filter(None, [old.adopt(snapshot), missing])) if missing else ""
 
         goal = f"{cluster}: {servers} members ONLINE, {routers} Routers ready"
-        self.deadline = self.started + self.options.timeout_seconds
         try:
-            self.ready = wait_until(kube, cluster, self.credentials, unmet, what=goal, deadline=self.deadline)
+            self.ready = wait_until(kube, cluster, self.credentials, unmet, what=goal, deadline=found.deadline)
         except ClusterRejected as error:
             raise rejection_error(kube, self.resource) from error
 
-    def verify(self) -> None:
+    def verify(self, found: _Found) -> None:
+        assert self.ready is not None
         host, port = write_address(self.kube, self.cluster, self.ready)
         self.address = f"{host}:{port}"
         members = {member.pod: member.address for member in self.ready.topology.members}
         if not cluster_set_of(self.ready.topology, self.credentials).is_replica:
-            seconds = _verify_write(host, port, members, self.credentials, deadline=self.deadline)
+            seconds = _verify_write(host, port, members, self.credentials, deadline=found.deadline)
             log("write-verified", address=self.address, members=len(members), seconds=round(seconds, 3))
 
-    def conclude(self) -> None:
+    def conclude(self, found: _Found) -> None:
+        assert self.ready is not None and self.old is not None
         primary = self.ready.topology.primary
         if self.old.pods and primary:
             revoke_foreign_access(self.kube, self.cluster, primary.address, self.credentials)
         size = f"{counted(self.options.servers, 'server')} and {counted(self.options.routers, 'Router')}"
         summary = f"The cluster {self.cluster} {_EFFECTS[self.result.change]}, and is ready with {size}."
-        if used := self.leftover or [claim_of(pod) for pod in self.old.adopted]:
+        if used := found.leftover or [claim_of(pod) for pod in self.old.adopted]:
             summary += f" {sentence(describe_old_data(self.cluster, used))}"
         self.result = replace(
             self.result,
@@ -206,11 +237,11 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs]):
             members_online=self.ready.topology.online,
             drills=drills_of(with_declared(self.kube, self.resource)),
             router_address=self.address if self.options.routers else "",
-            seconds=round(now() - self.started, 3),
+            seconds=round(now() - found.started, 3),
             summary=summary,
         )
 
-    def outputs(self, summary: str) -> DeployClusterOutputs:
+    def outputs(self, summary: str, found: _Found | None) -> DeployClusterOutputs:
         return replace(self.result, summary=summary or self.result.summary)
 
 

@@ -8,12 +8,13 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cached_property
 
 import click
 
 from steps.backups.encryption import Keyring
 from steps.backups.loading.primary import find_primary, wait_for_load
+from steps.backups.loading.rows import Target
 from steps.backups.loading.state import is_swapped
 from steps.backups.loading.write_set_history import short_history
 from steps.clients.mysql.connection import Connection
@@ -25,7 +26,7 @@ from steps.cluster.policy import approved_plan
 from steps.cluster.policy.declared import read_declarations
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.restores.state import ENDED_PHASES, read_restores
-from steps.cluster.topology import read_topology
+from steps.cluster.topology import Topology, read_topology
 from steps.core.advice import check_cluster, offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import Incomplete, StepError, Temporary
@@ -73,7 +74,7 @@ class ImportOutputs:
     seconds: float = parameter("Seconds until every ONLINE member had applied all rows.", is_global=True)
 
 
-class SqlImport(Change[ImportOptions, ImportOutputs]):
+class SqlImport(Change[ImportOptions, ImportOutputs, None]):
     declaration = RUNBOOK
 
     def __init__(self, options: ImportOptions) -> None:
@@ -88,9 +89,19 @@ class SqlImport(Change[ImportOptions, ImportOutputs]):
             parallel=options.parallel,
             workflow=options.workflow,
         )
-        self.verdict = self.summary = self.aside = ""
+        self.verdict = self.summary = self.aside = self.lost = ""
+        self.before: Topology | None = None
+        self.result: Result | None = None
 
-    def plan(self) -> Plan:
+    @cached_property
+    def target(self) -> Target:
+        with self._deleting_rejected_upload():
+            return find_primary(self.kube, self.cluster)
+
+    def read_topology(self) -> Topology:
+        return read_topology(self.kube, self.cluster, credentials=self.target.credentials)
+
+    def plan(self) -> Plan[None]:
         if not (self.dry_run or approved_plan.exists() or read_declarations(self.kube).may_protect(self.resource)):
             return Plan()  # `apply` makes the same checks, so do not read a large file once more.
         with self._deleting_rejected_upload(), fail_on_sigterm():
@@ -114,28 +125,26 @@ class SqlImport(Change[ImportOptions, ImportOutputs]):
 
     @contextmanager
     def observe(self) -> Iterator[None]:
-        with fail_on_sigterm():
-            with self._deleting_rejected_upload():
-                self.target = find_primary(self.kube, self.cluster)
-            with short_history(self.target):
-                yield
+        with fail_on_sigterm(), short_history(self.target):
+            yield
 
-    def apply(self) -> None:
+    def apply(self, found: None) -> None:
         with self._deleting_rejected_upload():
-            self.read_topology = partial(read_topology, self.kube, self.cluster, credentials=self.target.credentials)
             self.before = self.read_topology()
             with scratch_on_demand(self.kube, self.bucket, self.cluster, self.workflow) as scratch:
                 self.result = import_file(self.stored, self.target, self.request, scratch)
         self.summary = "\n  ".join(summary(self.result))
         self.aside = ",".join(self.result.aside)
 
-    def verify(self) -> None:
+    def verify(self, found: None) -> None:
+        assert self.before is not None
         self.lost = wait_for_load(self.target, self.read_topology, self.before)
 
     def after_failure(self, failure: str) -> str:
         return failure  # `apply` has already removed the scratch server and the staged tables.
 
-    def conclude(self) -> None:
+    def conclude(self, found: None) -> None:
+        assert self.result is not None
         if self.stored.is_upload:
             self.bucket.delete(self.stored.key)
         self.verdict = "incomplete"
@@ -146,7 +155,7 @@ class SqlImport(Change[ImportOptions, ImportOutputs]):
             raise Incomplete(f"All rows are imported, but MySQL rejected these objects: {missing}. Create them.")
         self.verdict = "complete"
 
-    def outputs(self, summary: str) -> ImportOutputs:
+    def outputs(self, summary: str, found: None) -> ImportOutputs:
         verdict = "planned" if summary else self.verdict
         return ImportOutputs(verdict, summary or self.summary, self.aside, round(time.monotonic() - self.started, 3))
 

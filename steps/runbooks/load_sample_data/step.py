@@ -71,46 +71,55 @@ class LoadSampleDataOutputs:
     summary: str = parameter("The plan, while the run waits for approval.", is_global=True, default="")
 
 
-class SampleLoad(Change[SampleDataOptions, LoadSampleDataOutputs]):
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read."""
+
+    wanted: DataSet
+    topology: Topology
+
+
+class SampleLoad(Change[SampleDataOptions, LoadSampleDataOutputs, _Found]):
     declaration = RUNBOOK
     loaded: LoadSampleDataOutputs | None = None
 
-    def plan(self) -> Plan:
+    def plan(self) -> Plan[_Found]:
         schema, replace = self.options.schema, self.options.replace
-        self.wanted = DataSet(self.options.rows, self.options.seed)
-        self.topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
-        if (primary := self.topology.primary) is None:
-            raise Temporary(f"{self.cluster} has no primary to write to: {self.topology.summary()}. Run check-cluster.")
-        require_writable(self.topology, self.credentials)
+        wanted = DataSet(self.options.rows, self.options.seed)
+        topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
+        if (primary := topology.primary) is None:
+            raise Temporary(f"{self.cluster} has no primary to write to: {topology.summary()}. Run check-cluster.")
+        require_writable(topology, self.credentials)
         with session(
             primary.address, SERVER_PORT, self.credentials, what="the primary", read_timeout=300
         ) as connection:
-            found = inspect_schema(connection, schema)
-            action = choose_action(found, schema, self.wanted, replace)
-            kept = tables_to_keep(connection, schema, found, replace) if action == "make" else frozenset()
+            existing = inspect_schema(connection, schema)
+            action = choose_action(existing, schema, wanted, replace)
+            kept = tables_to_keep(connection, schema, existing, replace) if action == "make" else frozenset()
         actions = [f"move {schema}.{table} to {schema}__before_ID" for table in sorted(kept)]
         # The requested data set is not listed as a loss, because a retry finds the part that it has loaded itself.
-        if found.asked not in (None, self.wanted) and found.tables - kept:
+        if existing.asked not in (None, wanted) and existing.tables - kept:
             actions.append(f"drop the other sample data in {schema}")
         if action != "nothing":
             actions.append(f"load the sample data into {schema}")
-        return Plan(actions=actions, may_grow="the number of rows in the moved tables" if kept else "")
+        may_grow = "the number of rows in the moved tables" if kept else ""
+        return Plan(found=_Found(wanted=wanted, topology=topology), actions=actions, may_grow=may_grow)
 
-    def apply(self) -> None:
+    def apply(self, found: _Found) -> None:
         options = self.options
         self.loaded = fill(
-            self.topology,
+            found.topology,
             self.credentials,
             options.schema,
-            self.wanted,
+            found.wanted,
             parallel=options.parallel,
             replace=options.replace,
         )
 
-    def verify(self) -> None:
+    def verify(self, found: _Found) -> None:
         """Do nothing, because `fill` counts the rows and waits until every member has applied them."""
 
-    def outputs(self, summary: str) -> LoadSampleDataOutputs:
+    def outputs(self, summary: str, found: _Found | None) -> LoadSampleDataOutputs:
         return self.loaded or LoadSampleDataOutputs(
             rows=0, rows_per_second=0, seconds=0, seconds_applied=0, change="", summary=summary
         )

@@ -6,7 +6,6 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
 
-from steps.backups.binlogs.replay.channel import executed
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.primary import find_primary, on_primary
 from steps.backups.loading.read_only import set_read_only
@@ -14,9 +13,9 @@ from steps.backups.loading.rows import Target
 from steps.backups.loading.state import enter_phase, local_infile
 from steps.backups.loading.unlogged import never_alone
 from steps.backups.loading.write_set_history import reset_history
-from steps.backups.migration.source import Schemas, SourceServer, repeat_after_ddl
 from steps.backups.scratch.dump import RunDump
 from steps.clients.mysql.connection import query, quoted
+from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
 from steps.cluster.migration.record import Move, update
@@ -24,6 +23,7 @@ from steps.cluster.migration.status import CHANNEL
 from steps.cluster.restores.recovery import remove_channel
 from steps.cluster.restores.state import ENDED_PHASES, ROLLED_BACK, read_restores
 from steps.core.errors import StepError
+from steps.migration.source import Schemas, SourceServer, repeat_after_ddl
 
 
 class MoveDump(RunDump):

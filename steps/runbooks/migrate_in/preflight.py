@@ -10,12 +10,12 @@ from steps.backups.dump_format.server_schema import read_schemas
 from steps.backups.dump_format.source_settings import FULL_TEXT, INITIAL
 from steps.backups.dumping.snapshot import binlog_status_sql
 from steps.backups.loading.load import release_of
-from steps.backups.migration.source import Schemas, SourceServer, is_replica, read_privileges
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, unquoted
 from steps.clients.mysql.name_pattern import suggestion
 from steps.cluster.health.storage import Volume, resize_advice
 from steps.core.advice import Advice
 from steps.core.report.text import format_bytes, join_names
+from steps.migration.source import Schemas, SourceServer, is_replica, read_privileges
 
 PRIVILEGES = ("SELECT", "SHOW VIEW", "TRIGGER", "EVENT", "PROCESS", "REPLICATION SLAVE", "REPLICATION CLIENT")
 OLDEST = (8, 0, 21)

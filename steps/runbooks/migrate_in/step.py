@@ -5,22 +5,18 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 from uuid import uuid4
 
 import click
 
-from steps.backups.binlogs.replay.channel import executed
 from steps.backups.loading.disabled_events import read_events
 from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
 from steps.backups.loading.strict_mode import strict_mode_advice, strict_mode_obstacle
-from steps.backups.migration.accounts import choose_accounts, copy_accounts
-from steps.backups.migration.channel import exclusive, open_channel
-from steps.backups.migration.ending import clear_members, open_cluster
-from steps.backups.migration.other_writers import find_other_writers
-from steps.backups.migration.source import Schemas, SourceServer
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.name_pattern import NameList, split_patterns
 from steps.cluster import options as shared
 from steps.cluster.health.read_servers import read_servers
@@ -31,11 +27,17 @@ from steps.cluster.migration.status import CHANNEL, read_status
 from steps.cluster.replication_wait import wait_until_applied
 from steps.cluster.restores.recovery import remove_channel
 from steps.cluster.topology import read_topology, server_addresses
-from steps.core.advice import Risk, offer, submit
+from steps.core.advice import Risk, offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError
 from steps.core.parameters import OBJECT_NAME
 from steps.core.report.text import format_bytes, join_names, wrapped
+from steps.core.submission import submit
+from steps.migration.accounts import choose_accounts, copy_accounts
+from steps.migration.channel import exclusive, open_channel
+from steps.migration.ending import clear_members, open_cluster
+from steps.migration.other_writers import find_other_writers
+from steps.migration.source import Schemas, SourceServer
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.migrate_in.copy import copy_schemas, dump_of, end_attempt
 from steps.runbooks.migrate_in.preflight import UNSUPPORTED, Preflight
@@ -73,33 +75,54 @@ class MigrateInOutputs:
     summary: str = parameter("The plan or the result, with the accounts that were not copied.", is_global=True)
 
 
-class MoveChange(Change[MigrateInOptions, MigrateInOutputs]):
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read. A pause and an abandonment need only `move`.
+
+    Attributes:
+        move: The record with which the run continues.
+        previous: The record of the unfinished move before this run, if any.
+        is_new: Whether the run takes a new copy of the source.
+        dropped: The schemas of an earlier copy, which it drops first.
+    """
+
+    move: Move
+    source: SourceServer | None = None
+    previous: Move | None = None
+    is_new: bool = False
+    dropped: Sequence[str] = ()
+
+
+class MoveChange(Change[MigrateInOptions, MigrateInOutputs, _Found]):
     """The parts that the modes of the step have in common."""
 
     declaration = RUNBOOK
     verdict = result = ""
-    dropped: Sequence[str] = ()
-    move: Move
 
-    def plan(self) -> Plan:
-        if (primary := self.snapshot.topology.primary) is None:
+    @cached_property
+    def primary(self) -> Target:
+        member = self.snapshot.topology.primary
+        assert member is not None
+        return Target(member.address, self.credentials)
+
+    def plan(self) -> Plan[_Found]:
+        if self.snapshot.topology.primary is None:
             return Plan(refusals=[f"the group needs one primary ({self.snapshot.topology.summary()})"])
         move = active_move(self.resource)
         if move and (move.phase == Phase.OPENING or (move.is_cutting_over and not self.options.abandon)):
             return Plan(refusals=["a cut-over is unfinished"], advice=[move.advice("Finish the cut-over.")])
-        self.primary = Target(primary.address, self.credentials)
         with self.primary.session() as target:
             plan = self.plan_move(target, move)
         if self.dry_run and plan.actions and not plan.refusals:
-            risk = Risk.DATA_LOSS if self.dropped else Risk.NONE
+            risk = Risk.DATA_LOSS if plan.found and plan.found.dropped else Risk.NONE
             offer(shared.resubmit(RUNBOOK.name, self.options, "Carry out the plan of the dry run.", risk))
         return plan
 
     @abstractmethod
-    def plan_move(self, target: Connection, move: Move | None) -> Plan:
+    def plan_move(self, target: Connection, move: Move | None) -> Plan[_Found]:
         """Make the plan, given a connection to the primary and the unfinished move, if any."""
 
-    def verify(self) -> None:
+    def verify(self, found: _Found) -> None:
         with self.primary.session() as target:
             gtids, status = executed(target), read_status(target)
             events = [f"{schema}.{name}" for schema, name, state, *_ in read_events(target) if state != "ENABLED"]
@@ -110,13 +133,16 @@ class MoveChange(Change[MigrateInOptions, MigrateInOutputs]):
         if events:
             self.result += f"\nDisabled events: {join_names(events)}."
 
-    def describe_refusal(self, plan: Plan) -> str:
+    def describe_refusal(self, plan: Plan[_Found]) -> str:
         self.verdict = "refused"
         return super().describe_refusal(plan)
 
-    def outputs(self, summary: str) -> MigrateInOutputs:
+    def outputs(self, summary: str, found: _Found | None) -> MigrateInOutputs:
         result = "\n".join(line for text in self.result.splitlines() for line in wrapped(text))
-        return MigrateInOutputs(self.verdict or ("planned" if summary else ""), summary or result)
+        verdict = self.verdict
+        if summary and not verdict:
+            verdict = "copied" if found and found.move.phase == Phase.DONE else "planned"
+        return MigrateInOutputs(verdict, summary or result)
 
     def store(self, move: Move | None) -> None:
         retry_on_conflict(lambda: store(self.kube, self.kube.cluster(self.cluster), move), "The move was not recorded")
@@ -125,53 +151,71 @@ class MoveChange(Change[MigrateInOptions, MigrateInOutputs]):
 class Follow(MoveChange):
     """Starts or continues a move."""
 
-    def plan_move(self, target: Connection, move: Move | None) -> Plan:
-        options, self.previous = self.options, move
-        if not move and (ended := last_move(self.resource)) and ended.run == self.workflow:
-            self.verdict = "copied"
-            return Plan(nothing_to_do="The copy is complete.")
-        if not (secret := options.source or (move.secret if move else "")):
+    def plan_move(self, target: Connection, move: Move | None) -> Plan[_Found]:
+        ended = None if move else last_move(self.resource)
+        if ended and ended.run == self.workflow:  # This is a retry of a run with follow=false.
+            return Plan(found=_Found(move=ended), nothing_to_do="The copy is complete.")
+        secret = self.options.source or (move.secret if move else "")
+        if not secret:
             raise BadParameters("Set source to the name of a Secret with host, port, user and password.")
-        lists = [[name.strip("`") for name in split_patterns(each)] for each in (options.include, options.exclude)]
-        include, exclude = lists if any(lists) or not move else (move.include, move.exclude)
-        self.source = SourceServer.read(self.kube, secret)
-        self.is_new = not move or not move.file or (options.start_over and move.run != self.workflow)
+        server = SourceServer.read(self.kube, secret)
         try:
-            with self.source.session() as source:
-                check = Preflight(self.source, source, target, Schemas(tuple(include), tuple(exclude)))
-                if not check.is_supported:
-                    return Plan(refusals=[UNSUPPORTED])
-                plan = self._plan_rest(check, move) if move and not self.is_new else self._plan_copy(check, target)
-                plan.refusals[:0] = check.account()
-                plan.warnings = list(check.warnings())
-                if "SELECT" in check.privileges:
-                    accounts = choose_accounts(source, target, self.move)
-                    plan.refusals += accounts.obstacles
-                    plan.warnings += accounts.describe()
-                if "SELECT" in check.privileges and options.follow:
-                    others = find_other_writers(source)
-                    plan.warnings += [f"cut-over will refuse while {each}." for each in others.obstacles]
-                    plan.warnings += others.unchecked
+            with server.session() as source:
+                check = Preflight(server, source, target, self._schemas(move))
+                return self._plan_checked(check, target, move) if check.is_supported else Plan(refusals=[UNSUPPORTED])
         except StepError as error:
             if getattr(error.__cause__, "errno", 0) in _FOREIGN_SERVER:
                 return Plan(refusals=[UNSUPPORTED])
             raise
-        ending = f"follow {self.source} with the accounts locked" if self.options.follow else "end the move"
-        plan.actions = [*plan.actions, "copy the accounts", ending]
-        plan.scope = [f"move in from {self.source}", *(f"drop {name}" for name in self.dropped)]
-        return plan
 
-    def lock_refusals(self) -> list[str]:
+    def _schemas(self, move: Move | None) -> Schemas:
+        """Return the schemas that the options select, or else those of the unfinished move."""
+        include = tuple(name.strip("`") for name in split_patterns(self.options.include))
+        exclude = tuple(name.strip("`") for name in split_patterns(self.options.exclude))
+        return Schemas.of(move) if move and not (include or exclude) else Schemas(include, exclude)
+
+    def _needs_copy(self, move: Move) -> bool:
+        has_snapshot = bool(move.file)
+        is_retry = move.run == self.workflow  # A retry must not start over a second time.
+        return not has_snapshot or (self.options.start_over and not is_retry)
+
+    def _plan_checked(self, check: Preflight, target: Connection, previous: Move | None) -> Plan[_Found]:
+        if previous is None or self._needs_copy(previous):
+            plan = self._plan_copy(check, target, previous)
+        else:
+            plan = self._plan_rest(check, previous)
+        found = plan.found
+        assert found is not None
+        refusals = [*check.account(), *plan.refusals]
+        warnings = list(check.warnings())
+        if "SELECT" in check.privileges:
+            accounts = choose_accounts(check.source, target, found.move)
+            refusals += accounts.obstacles
+            warnings += accounts.describe()
+            if self.options.follow:
+                others = find_other_writers(check.source)
+                warnings += [f"cut-over will refuse while {each}." for each in others.obstacles]
+                warnings += others.unchecked
+        ending = f"follow {check.server} with the accounts locked" if self.options.follow else "end the move"
+        return replace(
+            plan,
+            refusals=refusals,
+            warnings=warnings,
+            actions=[*plan.actions, "copy the accounts", ending],
+            scope=[f"move in from {check.server}", *(f"drop {name}" for name in found.dropped)],
+        )
+
+    def lock_refusals(self, found: _Found | None = None) -> list[str]:
         return lock_refusals(self.resource, self.workflow)
 
-    def _plan_copy(self, check: Preflight, target: Connection) -> Plan:
-        old, pods = self.previous, self.snapshot.servers
+    def _plan_copy(self, check: Preflight, target: Connection, old: Move | None) -> Plan[_Found]:
+        pods = self.snapshot.servers
         servers = read_servers(server_addresses(pods), self.credentials, 5)
-        self.move = Move(
+        move = Move(
             cluster=self.cluster,
             uid=self.resource.uid,
             id=str(uuid4()),
-            secret=self.source.secret,
+            secret=check.server.secret,
             login=check.login,
             run=self.workflow,
             server=check.theirs["server_uuid"],
@@ -183,44 +227,53 @@ class Follow(MoveChange):
             unlock=old.unlock if old else (),
         )
         refusals = [*check.settings(), *check.objects()]
+        advice = []
         refusals += self.snapshot.cluster_set.replica_refusals(self.cluster, "move into that one")
         if self.options.follow:
             refusals += check.replication([each.settings.get("server_id", "") for each in servers])
-        self.dropped = dropped = Schemas.of(old).on(target) if old and self.options.start_over else []
+        dropped = Schemas.of(old).on(target) if old and self.options.start_over else []
         if others := [name for name in Schemas().on(target) if name not in dropped]:
             refusals.append(f"{self.cluster} already has data in {join_names(others)}: use an empty cluster")
-        with dump_of(self.kube, self.move) as dump:
+        with dump_of(self.kube, move) as dump:
             dump.is_complete()  # A bucket that cannot be read must also fail a dry run.
-        space = check.space(self.cluster, read_volumes(self.kube, pods, servers))
-        names = join_names(check.schemas.on(check.source))
-        actions = [f"drop the cluster's copy of {name}" for name in dropped]
-        actions += [f"copy {names} from MySQL {check.version} at {self.source} (about {format_bytes(check.size)})"]
-        refusals, advice = refusals + [why for why, _ in space], [way for _, way in space]
+        for reason, way in check.space(self.cluster, read_volumes(self.kube, pods, servers)):
+            refusals.append(reason)
+            advice.append(way)
         group = replace(self.primary, others=tuple(member.address for member in self.snapshot.topology.secondaries))
         if obstacle := strict_mode_obstacle(group, check.definitions()):
-            refusals, advice = [*refusals, obstacle], [*advice, *strict_mode_advice(self.cluster)]
-        return Plan(actions=actions, refusals=refusals, advice=advice)
+            refusals.append(obstacle)
+            advice += strict_mode_advice(self.cluster)
+        names = join_names(check.schemas.on(check.source))
+        actions = [f"drop the cluster's copy of {name}" for name in dropped]
+        actions += [f"copy {names} from MySQL {check.version} at {check.server} (about {format_bytes(check.size)})"]
+        found = _Found(move=move, source=check.server, previous=old, is_new=True, dropped=dropped)
+        return Plan(found=found, actions=actions, refusals=refusals, advice=advice)
 
-    def _plan_rest(self, check: Preflight, move: Move) -> Plan:
-        self.move = move = replace(move, secret=self.source.secret, login=check.login)
-        if (check.theirs["server_uuid"], check.schemas) != (move.server, Schemas.of(move)):
-            again = shared.resubmit(
-                RUNBOOK.name, self.options, move.start_over().reason, Risk.DATA_LOSS, start_over=True
-            )
-            return Plan(refusals=["the move was started with another server or other schemas"], advice=[again])
+    def _plan_rest(self, check: Preflight, previous: Move) -> Plan[_Found]:
+        move = replace(previous, secret=check.server.secret, login=check.login)
+        found = _Found(move=move, source=check.server, previous=previous)
+        if check.theirs["server_uuid"] != move.server or check.schemas != Schemas.of(move):
+            why = move.start_over().reason
+            again = shared.resubmit(RUNBOOK.name, self.options, why, Risk.DATA_LOSS, start_over=True)
+            reason = "the move was started with another server or other schemas"
+            return Plan(found=found, refusals=[reason], advice=[again])
         if move.phase == Phase.COPYING:
-            return Plan(actions=["finish the interrupted copy"])
+            return Plan(found=found, actions=["finish the interrupted copy"])
         if not self.options.follow:
-            return Plan(refusals=["the cluster follows already: end that with cut-over, or with abandon=true"])
+            reason = "the cluster follows already: end that with cut-over, or with abandon=true"
+            return Plan(found=found, refusals=[reason])
         with open_channel(self.primary, move) as channel:
-            if not read_status(channel.connection).is_running and not any(check.account()):
-                self.move = channel.prove_position(self.source)
-        return Plan()
+            has_privileges = not any(check.account())
+            if has_privileges and not read_status(channel.connection).is_running:
+                found = replace(found, move=channel.prove_position(check.server))
+        return Plan(found=found)
 
-    def apply(self) -> None:
-        kube, move, source = self.kube, self.move, replace(self.source, server=self.move.server)
-        if self.is_new and self.previous:
-            end_attempt(self.primary, update(kube, self.previous, phase=Phase.COPYING, file=""), self.dropped)
+    def apply(self, found: _Found) -> None:
+        assert found.source is not None
+        kube, move = self.kube, found.move
+        source = replace(found.source, server=move.server)
+        if found.is_new and found.previous:
+            end_attempt(self.primary, update(kube, found.previous, phase=Phase.COPYING, file=""), found.dropped)
         self.store(move)
         if move.phase == Phase.COPYING:
             move = copy_schemas(kube, move, source, self.options.parallel)
@@ -242,7 +295,7 @@ class Follow(MoveChange):
         with open_channel(self.primary, move) as channel:
             while True:
                 if not channel.status().is_running:
-                    channel.create(source, self._write_authority(channel.connection))
+                    channel.create(source, self._write_authority(source, channel.connection))
                 try:
                     channel.catch_up(source)
                     break
@@ -253,11 +306,11 @@ class Follow(MoveChange):
         self.verdict, self.result = "following", f"{self.cluster} {move.status}. The copied accounts are locked."
         offer(submit("cut-over", "Compare the copy with the source.", cluster=self.cluster, dry_run=True))
 
-    def _write_authority(self, target: Connection) -> str:
+    def _write_authority(self, source: SourceServer, target: Connection) -> str:
         """Store the source's CA in the primary's temporary directory, because a channel accepts only a file."""
-        if not (trust := self.source.credentials.trust):
+        if not (trust := source.credentials.trust):
             return ""
-        path = f"{query(target, 'SELECT @@tmpdir')[0][0].partition(':')[0]}/tiphys-move-{self.move.uid}.pem"
+        path = f"{query(target, 'SELECT @@tmpdir')[0][0].partition(':')[0]}/tiphys-move-{self.resource.uid}.pem"
         pods = {address: pod for pod, address in server_addresses(self.kube.servers(self.cluster)).items()}
         command = ["sh", "-c", 'head -c "$1" >"$2"', "sh", str(len(trust.authority)), path]
         if (result := self.kube.execute(pods[self.primary.host], "mysql", command, stdin=trust.authority)).exit_code:
@@ -268,14 +321,13 @@ class Follow(MoveChange):
 class Pause(MoveChange):
     """Removes the channel, so that the servers can be restarted or the primary can change."""
 
-    def plan_move(self, target: Connection, move: Move | None) -> Plan:
+    def plan_move(self, target: Connection, move: Move | None) -> Plan[_Found]:
         if not move or move.phase == Phase.COPYING:
             return Plan(refusals=[f"{self.cluster} does not follow a server, so there is nothing to pause"])
-        self.move = move
-        return Plan(actions=["record the position, and remove the channel"])
+        return Plan(found=_Found(move=move), actions=["record the position, and remove the channel"])
 
-    def apply(self) -> None:
-        with open_channel(self.primary, self.move) as channel, exclusive(channel.connection):
+    def apply(self, found: _Found) -> None:
+        with open_channel(self.primary, found.move) as channel, exclusive(channel.connection):
             move = channel.record(self.kube, checkpoint=True)
             remove_channel(channel.connection, CHANNEL)
         clear_members(self.kube, move, self.snapshot.topology)
@@ -286,15 +338,17 @@ class Pause(MoveChange):
 class Abandon(MoveChange):
     """Ends a move without contacting the source."""
 
-    def plan_move(self, target: Connection, move: Move | None) -> Plan:
+    def plan_move(self, target: Connection, move: Move | None) -> Plan[_Found]:
         if not move:
             return Plan(nothing_to_do=f"{self.cluster} is not moving in, so nothing was changed.")
-        self.move = move
         actions = ["remove the channel and the temporary settings", "unlock the accounts, but not enable the events"]
-        return Plan(actions=actions, warnings=["A cut-over may have left the source read-only."] * move.is_cutting_over)
+        warnings = []
+        if move.is_cutting_over:
+            warnings.append("A cut-over may have left the source read-only.")
+        return Plan(found=_Found(move=move), actions=actions, warnings=warnings)
 
-    def apply(self) -> None:
-        move = self.move
+    def apply(self, found: _Found) -> None:
+        move = found.move
         if move.phase == Phase.COPYING:
             end_attempt(self.primary, move)
             with dump_of(self.kube, move) as dump:
@@ -311,4 +365,8 @@ def migrate_in(options: MigrateInOptions) -> MigrateInOutputs:
     """Copy a running MySQL server into an empty cluster, and replicate its changes until the cut-over."""
     if options.pause + options.start_over + options.abandon > 1:
         raise BadParameters("Set only one of pause, start-over and abandon.")
-    return (Abandon if options.abandon else Pause if options.pause else Follow)(options).run()
+    if options.abandon:
+        return Abandon(options).run()
+    if options.pause:
+        return Pause(options).run()
+    return Follow(options).run()

@@ -17,7 +17,7 @@ from steps.cluster.health.storage import resize_advice
 from steps.cluster.login import find_login
 from steps.cluster.operator.data_volumes import size_in_spec
 from steps.cluster.policy.declared import with_declared
-from steps.core import advice, polling
+from steps.core import polling
 from steps.core.advice import Advice, Risk
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import Refused, StepError
@@ -25,6 +25,7 @@ from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.parameters.spelling import duration_seconds
 from steps.core.report.text import counted, format_bytes, wrapped
+from steps.core.submission import submit
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.purge_binlogs.purge import MIN_FREE_BYTES, Purge
 from steps.runbooks.purge_binlogs.runbook import RUNBOOK
@@ -61,48 +62,63 @@ class PurgeBinlogsOutputs:
     freed_bytes: int = parameter("Total size of the purged files on all members.", is_global=True, default=0)
 
 
-class PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs]):
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read."""
+
+    accepted: Collection[str]
+    keep_seconds: int
+    state: Survey
+    plans: Mapping[str, MemberPlan]
+    text: str
+
+
+class PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs, _Found]):
     declaration = RUNBOOK
 
-    def plan(self) -> Plan:
-        self.accepted = shared.accepted_findings(self.options.accept, ACCEPTABLE)
-        self.keep_seconds = duration_seconds(self.options.keep) or 0
+    def __init__(self, options: PurgeBinlogsOptions) -> None:
+        super().__init__(options)
+        self.purges: dict[str, Purge] = {}
+        self._latest_plans: dict[str, MemberPlan] = {}
+
+    def plan(self) -> Plan[_Found]:
+        accepted = shared.accepted_findings(self.options.accept, ACCEPTABLE)
+        keep_seconds = duration_seconds(self.options.keep) or 0
         if self.automatic:
-            self.accepted = []
-            self.keep_seconds = max(self.keep_seconds, self.automatic.keep_seconds)
-        self.state = state = survey_cluster(self.kube, self.cluster)
+            accepted = []
+            keep_seconds = max(keep_seconds, self.automatic.keep_seconds)
+        state = survey_cluster(self.kube, self.cluster)
         if refusal := _refusal(state):
             return Plan(refusals=[refusal])
-        self.plans = state.plans(self.keep_seconds, self.accepted)
-        self.text = "\n".join(describe(state, self.plans, self.accepted))
-        log("plan-made", plan=self.text, dry_run=self.dry_run)
+        plans = state.plans(keep_seconds, accepted)
+        text = "\n".join(describe(state, plans, accepted))
+        log("plan-made", plan=text, dry_run=self.dry_run)
         scope = [f"purge files on {member.pod}" for member in state.members]
-        scope += [f"purge what {reader.name} may need" for reader in state.readers if reader.accept in self.accepted]
-        return Plan(scope=scope, may_grow="the number of files")
+        scope += [f"purge what {reader.name} may need" for reader in state.readers if reader.accept in accepted]
+        found = _Found(accepted=accepted, keep_seconds=keep_seconds, state=state, plans=plans, text=text)
+        return Plan(found=found, details=[text], scope=scope, may_grow="the number of files")
 
-    def describe(self, plan: Plan, heading: str) -> str:
-        return f"{heading}\n{self.text}"
-
-    def refusal(self, plan: Plan, outputs: object) -> StepError:
+    def refusal(self, plan: Plan[_Found], outputs: object) -> StepError:
         """Return the error, whose output `plan` has the reason even if the run is not dry."""
-        return Refused.because(plan.refusals, self.outputs(self.describe_refusal(plan)))
+        return Refused.because(plan.refusals, self.outputs(self.describe_refusal(plan), plan.found))
 
-    def apply(self) -> None:
+    def apply(self, found: _Found) -> None:
         self.purges = {
             member.pod: Purge(member, member.volume, member.listing)
-            for member in self.state.members
+            for member in found.state.members
             if member.volume and member.listing and member.files
         }
+        self._latest_plans = dict(found.plans)
         deadline = polling.now() + self.options.timeout_seconds
-        _purge_all(self.purges, self.plans, deadline, may_rotate=True)
-        if any(plan.rotate for plan in self.plans.values()):
+        _purge_all(self.purges, self._latest_plans, deadline, may_rotate=True)
+        if any(plan.rotate for plan in self._latest_plans.values()):
             # The files that were just closed may go too, if the readers have their transactions by now.
-            self.plans |= survey_cluster(self.kube, self.cluster).plans(self.keep_seconds, self.accepted)
+            self._latest_plans |= survey_cluster(self.kube, self.cluster).plans(found.keep_seconds, found.accepted)
             unblocked = {pod: purge for pod, purge in self.purges.items() if not purge.obstacle}
-            _purge_all(unblocked, self.plans, deadline, may_rotate=False)
+            _purge_all(unblocked, self._latest_plans, deadline, may_rotate=False)
 
-    def verify(self) -> None:
-        responding = [member for member in self.state.members if member.executed is not None]
+    def verify(self, found: _Found) -> None:
+        responding = [member for member in found.state.members if member.executed is not None]
         problems = [f"{member.pod}: {member.error}" for member in responding if member.error]
         for pod, purge in self.purges.items():
             if purge.obstacle:
@@ -110,29 +126,29 @@ class PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs]):
             if purge.is_full:
                 problems.append(f"The disk of {pod} is still full. See the plan for what was kept")
         if problems:
-            raise StepError(f"The purge is incomplete. {'. '.join(problems)}.", advice=self._ways_to_more_space())
+            raise StepError(f"The purge is incomplete. {'. '.join(problems)}.", advice=self._ways_to_more_space(found))
 
-    def _ways_to_more_space(self) -> Iterator[Advice]:
+    def _ways_to_more_space(self, found: _Found) -> Iterator[Advice]:
         full = {pod: purge.listing.disk_bytes for pod, purge in self.purges.items() if purge.is_full}
         if not full:
             return
         reason = f"Purging did not free enough space on {', '.join(full)}."
         yield resize_advice(self.cluster, reason, max(full.values()), int(amount(size_in_spec(self.resource))))
-        ignored = {reader.name: reader.accept for reader in self.state.readers if reader.accept}
-        most = self.state.plans(0, ACCEPTABLE)
-        if all(most[pod].freed_bytes - self.plans[pod].freed_bytes >= MIN_FREE_BYTES for pod in full):
+        ignored = {reader.name: reader.accept for reader in found.state.readers if reader.accept}
+        most = found.state.plans(0, ACCEPTABLE)
+        if all(most[pod].freed_bytes - self._latest_plans[pod].freed_bytes >= MIN_FREE_BYTES for pod in full):
             readers = " and ".join([*ignored, "readers that Tiphys does not know"])
             reason = f"Purging more frees space, but {readers} lose the transactions that they have not read yet."
             accept = ",".join(sorted(set(ignored.values()))) or None
             risk = Risk.DATA_LOSS if accept else Risk.NONE
-            yield advice.submit(RUNBOOK.name, reason, risk, cluster=self.cluster, keep="0", accept=accept)
+            yield submit(RUNBOOK.name, reason, risk, cluster=self.cluster, keep="0", accept=accept)
 
-    def outputs(self, summary: str) -> PurgeBinlogsOutputs:
-        if summary:
+    def outputs(self, summary: str, found: _Found | None) -> PurgeBinlogsOutputs:
+        if summary or found is None:
             return PurgeBinlogsOutputs(plan=summary)
-        lines = [line for pod, purge in self.purges.items() for line in _result(purge, self.plans[pod])]
+        lines = [line for pod, purge in self.purges.items() for line in _result(purge, self._latest_plans[pod])]
         freed_bytes = sum(purge.bytes_purged for purge in self.purges.values())
-        return PurgeBinlogsOutputs(self.text, "\n".join(lines), freed_bytes)
+        return PurgeBinlogsOutputs(found.text, "\n".join(lines), freed_bytes)
 
 
 @step(RUNBOOK.name, "change")

@@ -195,7 +195,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
             if (left := journal.find(kube, workflow)) and left.lock.operation == scratch_cluster.NAME:
                 journal.remove(kube, workflow)
     for cluster in filter(last_move, clusters):
-        from steps.backups.migration.ending import maintain  # The import is slow, and few runs need it.
+        from steps.migration.ending import maintain  # The import is slow, and few runs need it.
 
         with errors.collect(cluster=cluster.name, what="move"):
             maintain(kube, cluster.name)

@@ -39,6 +39,7 @@ class Clone:
 
     Attributes:
         unsound: Pods that must leave the group, because the server catches up from a random member after the clone.
+        is_complete: Whether the last call of `advance` has found a completed clone of the donor.
     """
 
     kube: Kube
@@ -46,12 +47,14 @@ class Clone:
     pod: str
     donor: str
     unsound: Collection[str]
+    is_complete: bool = field(default=False, init=False)
     _thread: threading.Thread | None = None
     _errors: list[str] = field(default_factory=list)
     _retry_at: float = 0
 
     def advance(self, snapshot: ClusterSnapshot) -> str:
-        """Start the clone if necessary. Return an empty string once `clone_status` shows a clone of the donor."""
+        """Start the clone if necessary. Return a description of what is still missing, and set `is_complete`."""
+        self.is_complete = False
         pods = [each for each in snapshot.servers if name_of(each) == self.pod and recipient.is_configured(each)]
         if not (address := server_addresses(pods).get(self.pod)):
             return f"{self.pod} is starting"
@@ -68,6 +71,7 @@ class Clone:
                 recipient.remove_channels(connection)
                 if read_cluster_set(connection).role == "none":  # A ClusterSet needs the setting.
                     query(connection, "RESET PERSIST IF EXISTS skip_replica_start")
+                self.is_complete = True
                 return ""
             if query(connection, _SHELL_SQL):
                 return f"the operator is adding {self.pod}, which will then clone {self.donor}"

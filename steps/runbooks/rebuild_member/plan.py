@@ -11,9 +11,10 @@ from steps.cluster.health.outage import Outage
 from steps.cluster.options import accepted_findings
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.topology import Member, Topology
-from steps.core.advice import Advice, Risk, submit
+from steps.core.advice import Advice, Risk
 from steps.core.errors import BadParameters
 from steps.core.report.text import DRY_RUN, counted_or_no
+from steps.core.submission import submit
 
 NAME = "rebuild-member"
 """Name of the step, which is also stored as `fault` in the cluster lock."""

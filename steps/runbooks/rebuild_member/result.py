@@ -80,8 +80,10 @@ def wait_for_member(
                 "volumeName or dataSource."
             )
         # Check this on every poll, because the operator can clone another member while it adds the server.
-        if clone and (missing := clone.advance(snapshot)):
-            return missing
+        if clone:
+            progress = clone.advance(snapshot)
+            if not clone.is_complete:
+                return progress
         cloned.replace_forgotten(snapshot)
         if missing := why_not_rejoined(snapshot, ServerInstance(pod), Method.POD, credentials):
             return missing

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from typing import Any
 
 import click
 
@@ -12,7 +13,7 @@ from steps.cluster import options as shared
 from steps.cluster.locks.record import SUSPENDED
 from steps.cluster.locks.waiting_rollback import after_rebuild
 from steps.cluster.policy import approved_plan
-from steps.cluster.topology import read_topology
+from steps.cluster.topology import Topology, read_topology
 from steps.core.advice import Advice
 from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
@@ -91,7 +92,16 @@ class RebuildMemberOutputs:
     summary: str = parameter("Summary of the rebuild and of the final checks.", is_global=True)
 
 
-class Rebuild(Change[RebuildOptions, RebuildMemberOutputs]):
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read. It has no `facts` if an earlier attempt has already deleted the member's claim."""
+
+    pod: str
+    is_deleted: bool = False
+    facts: rules.Facts | None = None
+
+
+class Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
     """The rebuild of one member. The preflight passes only `options`.
 
     Args:
@@ -111,121 +121,137 @@ class Rebuild(Change[RebuildOptions, RebuildMemberOutputs]):
         self.seconds = seconds
         self.accepted = rules.parse_accepted(options.accept)
         self.server_uuid = ""
+        self.donor = ""
+        self.topology: Topology | None = None
         self.lines: list[str] = []
 
-    def plan(self) -> Plan:
-        self.pod = rules.resolve_member(self.cluster, self.resource.server_count, self.options.member)
+    def plan(self) -> Plan[_Found]:
+        pod = rules.resolve_member(self.cluster, self.resource.server_count, self.options.member)
         is_preflight = self.planned is None
-        self.is_deleted = not (is_preflight or volume.is_in_service(self.kube, self.cluster, self.pod, self.claim_uid))
-        plan = Plan(seconds=self.seconds + CHECK_SECONDS)
-        if not self.is_deleted:
-            self.facts = survey.with_comparisons(self.kube, self._read_facts(), self.credentials)
-            plan.text = f"This would {rules.describe_plan(self.facts, dry_run=False)}"
-            plan.scope = rules.scope(self.facts)
-            if not self.interrupted:  # A resumed run is refused by `apply`, which also releases its lock.
-                plan.refusals = rules.refusals(self.facts, self.accepted, self.planned)
-        plan.state = {"member": self.pod, "claim_uid": self.claim_uid}
-        # Read the lock again, because reap may have finished that rollback during the comparison.
-        if rollback := survey.rollback_waiting_for(self.kube.cluster(self.cluster), self.pod):
-            plan.state = {**plan.state, SUSPENDED: rollback.stored()}
-        return plan
+        seconds = self.seconds + CHECK_SECONDS
+        if not is_preflight and not volume.is_in_service(self.kube, self.cluster, pod, self.claim_uid):
+            return Plan(found=_Found(pod=pod, is_deleted=True), state=self._lock_state(pod), seconds=seconds)
+        facts = survey.with_comparisons(self.kube, self._read_facts(pod), self.credentials)
+        return Plan(
+            found=_Found(pod=pod, facts=facts),
+            text=f"This would {rules.describe_plan(facts, dry_run=False)}",
+            scope=rules.scope(facts),
+            # A resumed run is refused by `apply`, which also releases its lock.
+            refusals=[] if self.interrupted else rules.refusals(facts, self.accepted, self.planned),
+            state=self._lock_state(pod),
+            seconds=seconds,
+        )
 
-    def lock_refusals(self) -> list[str]:
+    def _lock_state(self, pod: str) -> dict[str, Any]:
+        state: dict[str, Any] = {"member": pod, "claim_uid": self.claim_uid}
+        # Read the lock again, because reap may have finished that rollback during the comparison.
+        if rollback := survey.rollback_waiting_for(self.kube.cluster(self.cluster), pod):
+            state[SUSPENDED] = rollback.stored()
+        return state
+
+    def lock_refusals(self, found: _Found | None = None) -> list[str]:
         """Leave this check to `read_facts`, which allows the lock of a rollback that waits for the member."""
         return []
 
-    def refusal(self, plan: Plan, outputs: object) -> StepError:
-        plan.advice = self._advice()
-        if not self.facts.claim_deleted:
+    def refusal(self, plan: Plan[_Found], outputs: object) -> StepError:
+        found = plan.found
+        if found is None or found.facts is None:
             return super().refusal(plan, outputs)
-        unfinished = volume.unfinished_message(self.cluster, self.pod)
-        return Refused(f"Refused to delete the pod: {'; '.join(plan.refusals)}. {unfinished}", outputs, plan.advice)
+        advice = self._advice(found.pod, found.facts)
+        if not found.facts.claim_deleted:
+            return super().refusal(replace(plan, advice=advice), outputs)
+        unfinished = volume.unfinished_message(self.cluster, found.pod)
+        return Refused(f"Refused to delete the pod: {'; '.join(plan.refusals)}. {unfinished}", outputs, advice)
 
-    def apply(self) -> None:
-        if self.is_deleted:
-            log("run-resumed", member=self.pod, why="the planned claim was already deleted, so nothing more is deleted")
+    def apply(self, found: _Found) -> None:
+        if found.is_deleted:
+            why = "the planned claim was already deleted, so nothing more is deleted"
+            log("run-resumed", member=found.pod, why=why)
         else:
-            self._check_and_delete()
+            self._check_and_delete(found)
         state = self.held.lock.previous_state
         primary = None if state.get("donor") else read_topology(self.kube, self.cluster).primary
         self.donor = primary.pod if primary else str(state.get("donor") or "")
-        if self.donor in ("", self.pod):
-            raise Temporary(f"{self.cluster} has no primary that {self.pod} could clone.")
+        if self.donor in ("", found.pod):
+            raise Temporary(f"{self.cluster} has no primary that {found.pod} could clone.")
         self.topology = result.wait_for_member(
             self.kube,
             self.cluster,
-            self.pod,
+            found.pod,
             self.credentials,
             claim_uid=self.claim_uid,
             old_uuid=str(state.get("server_uuid") or ""),
             seconds=self.seconds,
-            clone=Clone(self.kube, self.credentials, self.pod, self.donor, state.get("unsound") or ()),
+            clone=Clone(self.kube, self.credentials, found.pod, self.donor, state.get("unsound") or ()),
         )
-        result.copy_partial_revokes(self.topology, self.pod, self.credentials)
+        result.copy_partial_revokes(self.topology, found.pod, self.credentials)
 
-    def verify(self) -> None:
-        comparison = result.verify(self.topology, self.pod, self.credentials)
-        self.server_uuid = self.topology.views[self.pod].own_id
+    def verify(self, found: _Found) -> None:
+        assert self.topology is not None
+        comparison = result.verify(self.topology, found.pod, self.credentials)
+        self.server_uuid = self.topology.views[found.pod].own_id
         self.lines = [
-            f"{self.cluster}: {self.pod} is ONLINE on a new volume and in the metadata as {self.server_uuid}",
+            f"{self.cluster}: {found.pod} is ONLINE on a new volume and in the metadata as {self.server_uuid}",
             f"group: {self.topology.summary()}",
-            f"{self.pod} has a completed clone of {self.donor}, has caught up, and has no GTID that the primary lacks",
+            f"{found.pod} has a completed clone of {self.donor}, has caught up, and has no GTID that the primary lacks",
             f"{comparison.summary()}; table contents were not compared",
             *(f"accepted loss: {loss}" for loss in self.held.lock.previous_state.get("losses") or []),
         ]
 
-    def conclude(self) -> None:
+    def conclude(self, found: _Found) -> None:
         if rollback := self.held.lock.suspended:
-            remaining = after_rebuild(rollback, self.pod)
+            remaining = after_rebuild(rollback, found.pod)
             self.held.save({SUSPENDED: remaining})
             outcome = "will be finished by reap, which then releases the lock" if remaining else "is complete"
             self.lines.append(f"the rollback of {rollback.workflow} {outcome}")
-        log("member-rebuilt", member=self.pod, server_uuid=self.server_uuid)
+        log("member-rebuilt", member=found.pod, server_uuid=self.server_uuid)
 
-    def outputs(self, summary: str) -> RebuildMemberOutputs:
+    def outputs(self, summary: str, found: _Found | None) -> RebuildMemberOutputs:
         return RebuildMemberOutputs(server_uuid=self.server_uuid, summary=summary or "\n  ".join(self.lines))
 
-    def preflight_outputs(self, decision: Decision) -> RebuildPreflightOutputs:
+    def preflight_outputs(self, decision: Decision[_Found]) -> RebuildPreflightOutputs:
+        assert decision.found is not None and decision.found.facts is not None
+        facts = decision.found.facts
         return RebuildPreflightOutputs(
             go=decision.go,
             needs_approval=decision.needs_approval,
-            claim_uid=self.facts.claim_uid,
-            errant_gtids=str(self.facts.own_errant),
+            claim_uid=facts.claim_uid,
+            errant_gtids=str(facts.own_errant),
             plan=decision.text,
         )
 
-    def _advice(self) -> list[Advice]:
-        facts = self.facts
+    def _advice(self, pod: str, facts: rules.Facts) -> list[Advice]:
         if rules.refusals(facts, rules.ACCEPTABLE):
             return rules.preparation(facts)
         losses = [*rules.losses(facts), *([rules.NEWER_DATA] if facts.may_lose_newer_data else [])]
-        backup = backup_advice(self.kube, self.resource, facts.topology, self.pod, str(facts.own_errant))
-        rebuild = rebuild_advice(self.cluster, self.pod, *self.accepted, *losses)
+        backup = backup_advice(self.kube, self.resource, facts.topology, pod, str(facts.own_errant))
+        rebuild = rebuild_advice(self.cluster, pod, *self.accepted, *losses)
         if facts.may_lose_newer_data:
             rebuild = replace(rebuild, reason=f"{rebuild.reason} They may include the latest acknowledged writes.")
         return [*backup, rebuild] if losses else []
 
-    def _read_facts(self) -> rules.Facts:
-        return survey.read_facts(self.kube, self.cluster, self.pod, self.workflow, self.credentials, self.planned)
+    def _read_facts(self, pod: str) -> rules.Facts:
+        return survey.read_facts(self.kube, self.cluster, pod, self.workflow, self.credentials, self.planned)
 
-    def _check_and_delete(self) -> None:
+    def _check_and_delete(self, found: _Found) -> None:
         """Repeat the checks under the lock, because the group may have changed during the slow comparison."""
-        earlier = self.facts
-        facts = self.facts = replace(
-            self._read_facts(),
+        earlier = found.facts
+        assert earlier is not None
+        facts = replace(
+            self._read_facts(found.pod),
             donor_comparison=earlier.donor_comparison,
             own_comparison=earlier.own_comparison,
             diverged=earlier.diverged,
         )
         if reasons := rules.refusals(facts, self.accepted, self.planned):
-            raise self.refusal(Plan(refusals=reasons), None)
+            raise self.refusal(Plan(found=replace(found, facts=facts), refusals=reasons), None)
         if facts.donor != earlier.donor:
             raise Temporary(f"{facts.donor} became the primary during the checks, so they must be repeated.")
         approved_plan.require_covered(rules.scope(facts))
         old_uuid = facts.server_uuid or earlier.server_uuid
         losses = list(rules.losses(facts).values())
         self.held.save({"server_uuid": old_uuid, "losses": losses, "donor": facts.donor, "unsound": facts.unsound})
-        volume.delete(self.kube, self.cluster, self.pod, self.claim_uid)
+        volume.delete(self.kube, self.cluster, found.pod, self.claim_uid)
 
 
 @step("rebuild-preflight", "preflight")

@@ -9,7 +9,6 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import held_gtids
 from steps.cluster.client import Kube
-from steps.cluster.different_rows import DifferentRows
 from steps.cluster.divergence import MemberComparison, as_member, compare_members
 from steps.cluster.health.read_facts import beyond_primary
 from steps.cluster.health.read_outage import read_outage
@@ -17,7 +16,7 @@ from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.locks.record import ClusterLock, read_annotation
 from steps.cluster.operator.old_volumes import claim_of
 from steps.cluster.resource import Cluster
-from steps.cluster.topology import Member, Topology, server_addresses
+from steps.cluster.topology import DifferentRows, Member, Topology, server_addresses
 from steps.cluster.waiting import ClusterSnapshot, read_cluster
 from steps.core.errors import StepError
 from steps.runbooks.rebuild_member import volume

@@ -2,24 +2,29 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 import click
 
+from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.events.handover import recorded_events
 from steps.cluster.events.status import read_group_events
 from steps.cluster.health.finding import Finding, advice_of
-from steps.cluster.login import find_login
+from steps.cluster.login import Login, find_login
 from steps.cluster.options import RunOptions, accepted_findings, finding_names
 from steps.cluster.policy.declared import with_declared
+from steps.cluster.repair.plan import Plan as Repairs
 from steps.cluster.repair.plan import Request, make_plan
+from steps.cluster.repair.state import Survey
 from steps.cluster.repair.survey import Surveyor
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import pod_name
 from steps.cluster.topology import read_topology
-from steps.core.advice import offer_only
+from steps.core.advice import Advice, offer_only
 from steps.core.declare import StepOption, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
@@ -111,7 +116,19 @@ class RepairClusterOutputs:
     summary: str = parameter("The actions taken, and the members that are still out.", is_global=True)
 
 
-class RepairCluster(Change[RepairOptions, RepairClusterOutputs]):
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read."""
+
+    request: Request
+    surveyor: Surveyor
+    survey: Survey
+    repairs: Repairs
+    archive_note: str
+    advice: Sequence[Advice]
+
+
+class RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
     """The repair of a cluster. The preflight passes only `options`.
 
     Args:
@@ -128,82 +145,101 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs]):
         self.primary = ""
         self.summary = ""
 
-    def plan(self) -> Plan:
+    @cached_property
+    def login(self) -> Login:
+        return find_login(self.kube, with_declared(self.kube, self.resource))
+
+    @cached_property
+    def credentials(self) -> Credentials:
+        return self.login.credentials
+
+    def plan(self) -> Plan[_Found]:
         resource = with_declared(self.kube, self.resource)
-        self.request = replace(_request(resource, self.options), required=self.required or GtidSet())
+        is_preflight = self.required is None
+        request = replace(_request(resource, self.options), required=self.required or GtidSet())
         # The archive can only add a refusal that accept=unreachable waives, and the preflight has shown its content.
-        skips_archive = self.required is not None and self.request.accept_unreachable
-        archived, self.archive_note = (None, "") if skips_archive else read_archived(resource)
-        self.login = find_login(self.kube, resource)
-        self.credentials = self.login.credentials
-        self.surveyor = Surveyor(self.kube, self.cluster, self.credentials, self.request.winner, archived)
+        skips_archive = request.accept_unreachable and not is_preflight
+        archived, archive_note = (None, "") if skips_archive else read_archived(resource)
+        surveyor = Surveyor(self.kube, self.cluster, self.credentials, request.winner, archived)
         for _ in poll(SETTLE_SECONDS, interval=1):
-            self.survey = self.surveyor.survey()
-            plan = make_plan(self.survey, self.request)
-            self.repairs = restricted(self.survey, self.request, plan) if self.automatic else plan
+            survey = surveyor.survey()
+            plan = make_plan(survey, request)
+            repairs = restricted(survey, request, plan) if self.automatic else plan
             # `Repair` judges a resumed run, because only it knows what the earlier attempt has done.
-            refusals = [] if self.interrupted else list(self.repairs.refusals)
-            resources = read_resources(self.kube, resource, self.credentials, self.survey)
-            obstacles = self._obstacles(resources)
-            if obstacles or not (refusals and self.repairs.may_clear):
+            refusals = [] if self.interrupted else list(repairs.refusals)
+            resources = read_resources(self.kube, resource, self.credentials, survey)
+            obstacles = self._obstacles(survey, repairs, resources)
+            if obstacles or not (refusals and repairs.may_clear):
                 break
-        advice = repair_advice(self.survey, self.request, plan, resources, self.options.namespace)
+        advice = repair_advice(survey, request, plan, resources, self.options.namespace)
         if obstacles:
-            refusals, advice = [each.seen for each in obstacles], advice_of(self.cluster, obstacles[:1])
-        self.advice = advice
+            refusals = [each.seen for each in obstacles]
+            advice = advice_of(self.cluster, obstacles[:1])
+        found = _Found(
+            request=request, surveyor=surveyor, survey=survey, repairs=repairs, archive_note=archive_note, advice=advice
+        )
         return Plan(
+            found=found,
             refusals=refusals,
             advice=advice if refusals else (),
-            scope=scope(self.survey, self.repairs),
+            details=[self._describe(found, ())] if is_preflight and not refusals else (),
+            scope=scope(survey, repairs),
             may_grow="the number of transactions and the list of members to rejoin",
             state=locks.takeover_state(self.kube, self.cluster, self.workflow),
             seconds=self.seconds + LOCK_MARGIN_SECONDS,
         )
 
-    def _obstacles(self, resources: Resources) -> list[Finding]:
+    def _obstacles(self, survey: Survey, repairs: Repairs, resources: Resources) -> list[Finding]:
         """Return the causes that a repair cannot remove, and because of which it would hang or achieve nothing."""
-        plan = self.repairs
         if self.login.root_error and not self.login.is_operator:
             return causes.rejected_secret(self.resource, self.login)
-        can_help = not plan.refusals and any(each.pod and each.pod not in resources.exhausted for each in plan.actions)
-        found = [each for pod, each in resources.exhausted.items() if pod == plan.source or not can_help]
-        is_locked = any(status.lock_holders for status in self.survey.servers.values())
-        return found + (causes.blocked_primary(self.survey, self.options.namespace) if is_locked else [])
+        repaired_pods = {each.pod for each in repairs.actions if each.pod}
+        can_help = not repairs.refusals and bool(repaired_pods - resources.exhausted.keys())
+        obstacles = [each for pod, each in resources.exhausted.items() if pod == repairs.source or not can_help]
+        if any(status.lock_holders for status in survey.servers.values()):
+            obstacles += causes.blocked_primary(survey, self.options.namespace)
+        return obstacles
 
-    def lock_refusals(self) -> list[str]:
-        return locks.lock_refusals(self.kube, self.cluster, self.workflow, is_running=self.repairs.is_running)
+    def lock_refusals(self, found: _Found | None = None) -> list[str]:
+        is_running = found is not None and found.repairs.is_running
+        return locks.lock_refusals(self.kube, self.cluster, self.workflow, is_running=is_running)
 
-    def describe(self, plan: Plan, heading: str) -> str:
-        repairs = replace(self.repairs, refusals=tuple(plan.refusals))
+    def describe_refusal(self, plan: Plan[_Found]) -> str:
+        assert plan.found is not None
+        text = self._describe(plan.found, plan.refusals)
+        return f"{DRY_RUN}\n{text}" if self.dry_run else text
+
+    def _describe(self, found: _Found, refusals: Sequence[str]) -> str:
+        repairs = replace(found.repairs, refusals=tuple(refusals))
         notes = locks.blocking_runs(self.kube, self.cluster, self.workflow)
-        events = [] if plan.refusals else wrapped(self._planned_events(), indent=0)
-        text = describe_plan(self.survey, repairs, self.archive_note, [*events, *notes])
-        return f"{heading}\n{text}".lstrip()
+        events = [] if refusals else wrapped(self._planned_events(repairs), indent=0)
+        return describe_plan(found.survey, repairs, found.archive_note, [*events, *notes])
 
-    def _planned_events(self) -> str:
-        if self.repairs.is_running:
+    def _planned_events(self, repairs: Repairs) -> str:
+        if repairs.is_running:
             with suppress(StepError):
                 topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
                 stopped = read_group_events(topology, self.credentials, recorded_events(self.resource)).stopped
                 return f"Enable these scheduled events: {join_names(list(map(str, stopped)))}." if stopped else ""
         return "If the primary changes, the scheduled events that ran before are enabled on it."
 
-    def describe_refusal(self, plan: Plan) -> str:
-        return self.describe(plan, DRY_RUN if self.dry_run else "")
-
-    def apply(self) -> None:
+    def apply(self, found: _Found) -> None:
         locks.drop_superseded(self.held)
         automatic = self.automatic_refusals if self.automatic else None
-        self.primary, self.summary = Repair(self.surveyor, self.request, self.held, self.seconds, automatic).run()
+        self.primary, self.summary = Repair(found.surveyor, found.request, self.held, self.seconds, automatic).run()
 
-    def verify(self) -> None:
+    def verify(self, found: _Found) -> None:
         """Do nothing, because `Repair` continues until a write succeeds, and then compares the members."""
 
-    def outputs(self, summary: str) -> RepairClusterOutputs:
+    def outputs(self, summary: str, found: _Found | None) -> RepairClusterOutputs:
         return RepairClusterOutputs(new_primary=self.primary, summary=summary or self.summary)
 
-    def preflight_outputs(self, decision: Decision) -> RepairPreflightOutputs:
-        source = self.survey.servers.get(self.repairs.source)
+    def preflight_outputs(self, decision: Decision[_Found]) -> RepairPreflightOutputs:
+        found = decision.found
+        assert found is not None
+        if self.dry_run and not decision.is_refused:
+            offer_only(*(found.advice or remaining_advice(RUNBOOK.name, vars(self.options))))
+        source = found.survey.servers.get(found.repairs.source)
         kept = str(source.held) if source else ""
         return RepairPreflightOutputs(
             go=decision.go, needs_approval=decision.needs_approval, kept_gtids=kept, plan=decision.text
@@ -215,8 +251,6 @@ def repair_preflight(options: RepairPreflightOptions) -> RepairPreflightOutputs:
     """Show the state of each member and the plan for the repair. A dry run ends after this step."""
     repair = RepairCluster(options)
     outputs = repair.preflight(repair.preflight_outputs)
-    if options.dry_run:
-        offer_only(*(repair.advice or remaining_advice(RUNBOOK.name, vars(options))))
     log("plan-made", plan=outputs.plan, dry_run=options.dry_run)
     return outputs
 

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import click
 
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.cluster import options as shared
 from steps.cluster.locks.queue import unfinished_rollback
-from steps.cluster.locks.record import SUSPENDED
+from steps.cluster.locks.record import SUSPENDED, ClusterLock
 from steps.cluster.operator.data_volumes import spec_with_size
 from steps.cluster.options import resubmit
 from steps.cluster.policy.auto_repair import MAX_STORAGE
@@ -28,6 +28,7 @@ from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.resize_storage import stateful_set
 from steps.runbooks.resize_storage.claims import read_claims, request_size, resize_warnings
 from steps.runbooks.resize_storage.growth import Growth
+from steps.runbooks.resize_storage.plan import Plan as ResizePlan
 from steps.runbooks.resize_storage.plan import make_plan, replacement_advice
 from steps.runbooks.resize_storage.restarts import Restarts
 from steps.runbooks.resize_storage.runbook import RUNBOOK
@@ -70,42 +71,50 @@ class ResizeStorageOutputs:
     git_change: str = parameter(gitops.OUTPUT_HELP, is_global=True)
 
 
-class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs]):
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read."""
+
+    size: str
+    resize: ResizePlan
+    suspended: ClusterLock | None
+    git_change: str = ""
+
+
+class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs, _Found]):
     declaration = RUNBOOK
     polls_stop_reason = True
-    git_change = ""
     growth: Growth | None = None
 
-    def plan(self) -> Plan:
-        self.size = plain_size(self.options.storage)
-        self.suspended = unfinished_rollback(self.kube, self.resource, self.workflow)
-        self.resize = resize = make_plan(self.kube, self.resource, self.size)
-        log("plan-made", cluster=self.cluster, size=explained(self.size), plan="; ".join(resize.actions()))
-        if (
-            (policy := self.automatic)
-            and NAME in policy.runbooks
-            and bytes_of(self.options.storage) > bytes_of(policy.max_storage)
-        ):
-            resize.refusals.append(f"{self.size} is more than the {policy.max_storage} that {MAX_STORAGE} allows")
-        if not (resize.refusals or resize.postponed or self.lock_refusals()):
-            self.git_change = gitops.announce(self.resource, spec_with_size(self.size))
+    def plan(self) -> Plan[_Found]:
+        size = plain_size(self.options.storage)
+        suspended = unfinished_rollback(self.kube, self.resource, self.workflow)
+        resize = make_plan(self.kube, self.resource, size)
+        log("plan-made", cluster=self.cluster, size=explained(size), plan="; ".join(resize.actions()))
+        policy = self.automatic
+        if policy and NAME in policy.runbooks and bytes_of(self.options.storage) > bytes_of(policy.max_storage):
+            resize.refusals.append(f"{size} is more than the {policy.max_storage} that {MAX_STORAGE} allows")
+        found = _Found(size=size, resize=resize, suspended=suspended)
+        if not (resize.refusals or resize.postponed or self.lock_refusals(found)):
+            found = replace(found, git_change=gitops.announce(self.resource, spec_with_size(size)))
         return Plan(
+            found=found,
             refusals=resize.refusals,
             scope=resize.scope(),
             text=resize.describe().removeprefix(f"{DRY_RUN} "),
-            state={"storage": self.size, SUSPENDED: self.suspended and self.suspended.stored()},
+            state={"storage": size, SUSPENDED: suspended and suspended.stored()},
             seconds=600 + self.options.timeout_seconds + RESTART_SECONDS * self.resource.server_count,
         )
 
-    def lock_refusals(self) -> list[str]:
-        return [] if self.suspended else super().lock_refusals()
+    def lock_refusals(self, found: _Found | None = None) -> list[str]:
+        return [] if found and found.suspended else super().lock_refusals(found)
 
-    def apply(self) -> None:
+    def apply(self, found: _Found) -> None:
         """Change the claims, which are the most urgent, and then the claim template and the spec."""
-        kube, size = self.kube, self.size
+        kube, size = self.kube, found.size
         stateful_set.restore(kube, self.resource)
         try:
-            for claim in self.resize.expand:
+            for claim in found.resize.expand:
                 if reason := request_size(kube, claim, size):
                     raise Refused(f"The claim {claim.name} can no longer be expanded, because {reason}")
                 log("claim-expansion-requested", claim=claim.name, size=size)
@@ -114,16 +123,16 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs]):
             raise StepError(
                 f"{error}. Other claims may already request {size}. Correct that and run {NAME} again."
             ) from error
-        if self.resize.postponed:
+        if found.resize.postponed:
             return
-        if self.resize.template:
-            self.verify()  # A pod that the StatefulSet adopts during its deletion would be deleted with it.
+        if found.resize.template:
+            self.verify(found)  # A pod that the StatefulSet adopts during its deletion would be deleted with it.
             stateful_set.replace(kube, self.resource, size)
         stateful_set.update_spec(kube, self.resource, size)
 
-    def verify(self) -> None:
+    def verify(self, found: _Found) -> None:
         """Wait until the StatefulSet has adopted its pods."""
-        if self.resize.postponed:
+        if found.resize.postponed:
             return
         for _ in poll(stateful_set.CONTROLLER_SECONDS, interval=0.2):
             pods = [pod for pod in self.kube.servers(self.cluster) if not is_terminating(pod)]
@@ -135,20 +144,20 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs]):
             "kube-controller-manager."
         )
 
-    def conclude(self) -> None:
+    def conclude(self, found: _Found) -> None:
         """Wait for the volumes to grow. A failure leaves nothing to roll back, because a volume cannot shrink."""
-        options, postponed = self.options, self.resize.postponed
+        options, postponed = self.options, found.resize.postponed
         restarts = Restarts(
             self.kube, self.cluster, self.held, options.allow_outage, self.stop_reason, bool(self.automatic)
         )
-        skipped = [claim.name for claim, _ in self.resize.fixed]
-        self.growth = Growth(self.kube, restarts, self.size, skipped, options.restart_after_seconds)
+        skipped = [claim.name for claim, _ in found.resize.fixed]
+        self.growth = Growth(self.kube, restarts, found.size, skipped, options.restart_after_seconds)
         try:
             self.growth.wait(options.timeout_seconds)
         except TimedOut as error:
-            changed = "" if postponed else f" The claim template and the spec already have {self.size}."
+            changed = "" if postponed else f" The claim template and the spec already have {found.size}."
             claims = read_claims(self.kube, self.resource)
-            small = {claim.name: claim.pod for claim in claims if claim.in_use and not claim.holds(self.size)}
+            small = {claim.name: claim.pod for claim in claims if claim.in_use and not claim.holds(found.size)}
             events = "".join(f" Event: {each.rstrip('.')}." for each in resize_warnings(self.kube, small))
             servers = self.resource.server_count
             outage = [each for each in too_few_servers(servers) if each in str(error)]
@@ -159,8 +168,8 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs]):
             rebuilds = [] if postponed else replacement_advice(self.kube, self.resource, list(small.values()))
             ways = outage_advice(NAME, options, outage, servers) or [inspect, *rebuilds]
             raise TimedOut(f"{error}{events}{changed}", advice=ways) from error
-        fixed = [claim.pod for claim, _ in self.resize.fixed if claim.in_use]
-        if not fixed and (self.resize.expand or self.interrupted):
+        fixed = [claim.pod for claim, _ in found.resize.fixed if claim.in_use]
+        if not fixed and (found.resize.expand or self.interrupted):
             with suppress(StepError):  # The volumes have grown, whatever else keeps a server down.
                 restarts.wait_for_servers()
         if postponed:
@@ -168,24 +177,25 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs]):
             raise StepError(postponed, advice=[advice.manual(f"Correct that, and run:\n{retry}", postponed)])
         advice.offer(*replacement_advice(self.kube, self.resource, fixed))
 
-    def outputs(self, summary: str) -> ResizeStorageOutputs:
+    def outputs(self, summary: str, found: _Found | None) -> ResizeStorageOutputs:
+        assert found is not None
         return ResizeStorageOutputs(
-            summary=summary or self._summary(),
+            summary=summary or self._summary(found),
             restarted=",".join(self.growth.restarted) if self.growth else "",
-            needs_rebuild=",".join(claim.pod for claim, _ in self.resize.fixed if claim.in_use),
-            git_change=self.git_change,
+            needs_rebuild=",".join(claim.pod for claim, _ in found.resize.fixed if claim.in_use),
+            git_change=found.git_change,
         )
 
-    def _summary(self) -> str:
+    def _summary(self, found: _Found) -> str:
         if self.growth is None:
             return ""  # The run failed before it had made all of its requests.
-        lines = [f"{self.cluster}: requested {explained(self.size)}"]
+        lines = [f"{self.cluster}: requested {explained(found.size)}"]
         for claim, result in sorted(self.growth.results.items()):
             lines += wrapped(f"{claim} {result}", "  ", indent=4)
-        if not self.resize.postponed:
-            lines.append(f"  The claim template and the spec have {self.size}.")
+        if not found.resize.postponed:
+            lines.append(f"  The claim template and the spec have {found.size}.")
         lines.append(f"  Restarted: {', '.join(self.growth.restarted) or 'none'}")
-        return "\n".join(lines + self.resize.remaining_work())
+        return "\n".join(lines + found.resize.remaining_work())
 
 
 @step(NAME, "change")

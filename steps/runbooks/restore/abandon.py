@@ -70,7 +70,7 @@ def abandon_restores(kube: Kube, cluster: str, target: Target, backup: str, *, d
     return summary
 
 
-def plan_abandon(kube: Kube, cluster: str, target: Target, backup: str) -> Plan:
+def plan_abandon(kube: Kube, cluster: str, target: Target, backup: str) -> Plan[None]:
     """Return what `abandon_restores` would do."""
     with target.session() as connection:
         found = _selected(connection, kube.cluster(cluster), backup)

@@ -93,14 +93,14 @@ class BackupChoice(Generic[Options]):
     def dump(self) -> RestorePlan:
         return read_plan(self.found.source, self.found.schemas, self.found.tables)
 
-    def show(self, plan: Plan) -> str:
+    def show(self, plan: Plan[None]) -> str:
         """Return a plan as text. If the step asks for approval, also record what the approval covers."""
         if not self.asks:
             return "\n".join(plan.actions)
         return "\n".join([AWAITS_APPROVAL, *plan.actions, approved_plan.request(plan.scope or (), plan.may_grow)])
 
 
-def require_approved(make_plan: Callable[[], Plan]) -> None:
+def require_approved(make_plan: Callable[[], Plan[None]]) -> None:
     """Raise Refused if the run's approval does not cover its new plan. Other runs skip the plan, which is slow."""
     if approved_plan.exists():
         approved_plan.require_covered(make_plan().scope or ())

@@ -32,7 +32,7 @@ Objects = set[tuple[str, str]]
 """The kind and the quoted, qualified name of each object."""
 
 
-def plan_restore(choice: BackupChoice[Any], target: Target | None) -> Plan:
+def plan_restore(choice: BackupChoice[Any], target: Target | None) -> Plan[None]:
     """Check a restore and return its plan, without changing anything. The checks of the cluster need `target`.
 
     Raises:
@@ -51,7 +51,7 @@ def plan_restore(choice: BackupChoice[Any], target: Target | None) -> Plan:
         if not choice.create:
             raise
         name = choice.backup
-        data = Plan(actions=[f"Clone all data of the physical backup {name}."], scope=[f"clone {name}"])
+        data = Plan[None](actions=[f"Clone all data of the physical backup {name}."], scope=[f"clone {name}"])
     else:
         name = choice.found.name
         data = plan_load(
@@ -87,7 +87,7 @@ def plan_load(
     invisible_key: bool,
     accept_missing: bool,
     workflow: str = "",
-) -> Plan:
+) -> Plan[None]:
     """Check the load of a dump, and list its objects. `target` is None if the cluster is not deployed yet.
 
     The scope omits the objects that are only created, because the dump determines them.

@@ -19,9 +19,10 @@ from steps.cluster.resource import Cluster
 from steps.cluster.restores.scope import read_existing_objects
 from steps.cluster.secret_advice import RESTORED_PASSWORDS, restored_passwords
 from steps.cluster.topology import server_addresses
-from steps.core.advice import Advice, Risk, manual, offer, submit
+from steps.core.advice import Advice, Risk, manual, offer
 from steps.core.log import log
 from steps.core.report.text import join_names
+from steps.core.submission import submit
 
 _GRANTS = "SELECT privilege_type FROM information_schema.schema_privileges WHERE grantee = %s"
 

@@ -120,7 +120,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         may_be_physical = self.cloned or (self.create and self.is_read_only)
         self.plan_recovery([self.backup] if may_be_physical else [], self.parameters)
 
-    def plan(self) -> Plan:
+    def plan(self) -> Plan[None]:
         """Check the restore and describe it. With `create`, find-backup has already checked the new cluster."""
         target = self.primary_to_inspect()
         if target is None and not self.create:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
@@ -69,16 +70,27 @@ class RollingRestartOutputs:
     summary: str = parameter("Summary of the restart or the dry run.", is_global=True)
 
 
-class RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutputs]):
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read. `earlier` has the pods that an interrupted attempt of this run has restarted."""
+
+    began: str
+    restart_options: RestartOptions
+    restarts: restart_plan.Plan
+    earlier: Sequence[str]
+
+
+class RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutputs, _Found]):
     declaration = RUNBOOK
     completed = "All servers were restarted"
+    _already_stopped: Sequence[str] = ()
 
-    def plan(self) -> Plan:
+    def plan(self) -> Plan[_Found]:
         options, now = self.options, datetime.now(UTC)
         since = restart_plan.require_past(restart_plan.parse_since(options.since), now)
         saved = self.interrupted.previous_state if self.interrupted else {}
-        self.began: str = saved.get("began") or format_time(restart_plan.ceil_to_second(now))
-        self.restart_options = RestartOptions(
+        began: str = saved.get("began") or format_time(restart_plan.ceil_to_second(now))
+        restart_options = RestartOptions(
             method=Method(options.method),
             since=since,
             member_seconds=options.member_timeout_seconds,
@@ -87,56 +99,59 @@ class RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutputs
         )
         servers = [server_instance(pod) for pod in self.snapshot.servers]
         weights = election_weights(self.snapshot.topology, self.credentials)
-        self.restarts = restart_plan.plan(servers, self.snapshot.topology, weights, self.restart_options)
-        # The pods that an interrupted attempt of this run has restarted.
-        self.earlier = [pod for pod in self.restarts.done if pod in self.restart_options.original_identities]
-        log("plan-made", cluster=self.cluster, plan=str(self.restarts), began=self.began, taken_up=bool(saved))
+        restarts = restart_plan.plan(servers, self.snapshot.topology, weights, restart_options)
+        earlier = [pod for pod in restarts.done if pod in restart_options.original_identities]
+        log("plan-made", cluster=self.cluster, plan=str(restarts), began=began, taken_up=bool(saved))
+        found = _Found(began=began, restart_options=restart_options, restarts=restarts, earlier=earlier)
         if self.interrupted:
-            return Plan()
+            return Plan(found=found)
 
-        pending = {server.pod: server for server in servers if server.pod in self.restarts.order}
-        original = identities(pending, self.restart_options.method)
-        self.restart_options = replace(self.restart_options, original_identities=original)
+        pending = {server.pod: server for server in servers if server.pod in restarts.order}
+        original = identities(pending, restart_options.method)
+        restart_options = replace(restart_options, original_identities=original)
         refusals = restart_refusals(
             options.namespace, self.snapshot, self.credentials, pending, allow_outage=options.allow_outage
         )
         return Plan(
-            actions=self.restarts.steps(),
+            found=replace(found, restart_options=restart_options),
+            actions=restarts.steps(),
             refusals=refusals,
-            scope=self.restarts.scope(),
-            state={"began": self.began, "method": options.method, "servers": original},
-            seconds=600 + sum(self.restarts.seconds.values()),
+            scope=restarts.scope(),
+            state={"began": began, "method": options.method, "servers": original},
+            seconds=600 + sum(restarts.seconds.values()),
         )
 
-    def apply(self) -> None:
+    def apply(self, found: _Found) -> None:
         try:
             restart(
                 self.kube,
                 self.cluster,
                 self.credentials,
-                self.restart_options,
+                found.restart_options,
                 workflow=self.workflow,
                 on_progress=self.record,
                 stop_reason=self.stop_reason,
             )
         except StepError as error:
             if not isinstance(error, Temporary):
-                error.args = (f"{error} To resume afterwards, run {RUNBOOK.name} again with since={self.began}.",)
+                error.args = (f"{error} To resume afterwards, run {RUNBOOK.name} again with since={found.began}.",)
             raise
         if self.interrupted:
             # A server that the interrupted attempt had only just stopped was still in this attempt's plan.
-            self.earlier += [pod for pod in self.restarts.order if pod not in self.done_now]
+            self._already_stopped = [pod for pod in found.restarts.order if pod not in self.done_now]
 
-    def verify(self) -> None:
+    def verify(self, found: _Found) -> None:
         """Do nothing, because `restart` waits for each member to be ONLINE and caught up."""
 
-    def outputs(self, summary: str) -> RollingRestartOutputs:
+    def outputs(self, summary: str, found: _Found | None) -> RollingRestartOutputs:
+        assert found is not None
+        earlier = [*found.earlier, *self._already_stopped]
         return RollingRestartOutputs(
-            restarted=",".join([*self.earlier, *self.done_now]),
+            restarted=",".join([*earlier, *self.done_now]),
             app_downtime_seconds=self.impact.app_downtime if self.impact else None,
             new_primary=self.current_primary(),
-            since=self.began,
-            summary=summary or self.restart_summary(self.cluster, self.restarts, self.earlier),
+            since=found.began,
+            summary=summary or self.restart_summary(self.cluster, found.restarts, earlier),
             **self.impact_outputs(),
         )
 

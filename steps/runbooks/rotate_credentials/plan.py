@@ -16,8 +16,9 @@ from steps.cluster.secret_advice import (
     rotation_advice,
     selection,
 )
-from steps.core.advice import Advice, Risk, manual, submit
+from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import BadParameters
+from steps.core.submission import submit
 from steps.runbooks.rotate_credentials.secret import ACCOUNTS, ROUTER, AccountSecret
 
 NAME = "rotate-credentials"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 import click
 
@@ -19,13 +20,14 @@ from steps.cluster.secret_advice import APPLICATION, rotation_advice
 from steps.cluster.spec.innodbcluster import new_password
 from steps.cluster.topology import read_topology
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster, wait_until
-from steps.core.advice import Advice, Risk, offer, submit, take_offered
+from steps.core.advice import Advice, Risk, offer, take_offered
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME, Text
 from steps.core.polling import now, poll
 from steps.core.report.text import numbered, wrapped
+from steps.core.submission import submit
 from steps.orchestration.diagnosis.follow_up import remaining_advice
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.rotate_credentials import plan as rules
@@ -86,24 +88,35 @@ class RotateCredentialsOutputs:
     next_command: str = parameter("The command that continues the rotation, if one is needed.", is_global=True)
 
 
-class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutputs]):
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read."""
+
+    actions: Sequence[tuple[Rotation, Action]]
+    warnings: Sequence[str]
+
+
+class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutputs, _Found]):
     """The rotation of the selected accounts. Each method first checks what is still missing."""
 
     declaration = RUNBOOK
 
     def __init__(self, options: RotateCredentialsOptions) -> None:
         super().__init__(options)
-        self.actions: list[tuple[Rotation, Action]] = []
         self.logins: dict[str, str] = {}  # The passwords that must still work after the old ones were discarded.
         self.lines: list[str] = []
         self.next_command = ""
 
-    def plan(self) -> Plan:
+    @cached_property
+    def servers(self) -> Servers:
+        return Servers(self.kube, self.resource, self.options.timeout_seconds)
+
+    def plan(self) -> Plan[_Found]:
         options = self.options
         if bool(options.accounts) == bool(options.secret):
             raise BadParameters("Set either accounts (root, operator, router) or secret (from create-database).")
         accounts = rules.parse_accounts(options.accounts) if options.accounts else [f"{APPLICATION}{options.secret}"]
-        servers = self.servers = Servers(self.kube, self.resource, options.timeout_seconds)
+        servers = self.servers
         if self.interrupted and OPERATOR in accounts and options.trust != SECRET:
             goal, deadline = "all members are ONLINE", now() + options.timeout_seconds
             wait_until(self.kube, self.cluster, servers.login, _members_missing, what=goal, deadline=deadline)
@@ -113,6 +126,7 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
             return Plan(refusals=reasons)
         routers, absent = self.resource.router_count, ", ".join(servers.skip_absent(snapshot.topology))
         advice: list[Advice] = []
+        chosen = []
         for account in accounts:
             rotation, differences = _survey(self.kube, snapshot, servers, account)
             action = rules.choose_action(rotation, self.workflow, options.discard_old, options.trust)
@@ -127,37 +141,38 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
             if account == ROUTER and (rotation.has_old or action is not Action.DISCARD):
                 must_work = action is Action.GENERATE and rotation.is_in_sync
                 reasons += _router_refusals(snapshot, servers, must_work, options.allow_outage)
-            self.actions.append((rotation, action))
+            chosen.append((rotation, action))
         if reasons == [ONLY_ROUTER]:
             why = "Allow the restart of the only Router. Clients cannot connect until it is back."
             advice.append(shared.resubmit(RUNBOOK.name, options, why, Risk.DOWNTIME, allow_outage=True))
         if reasons:
             return Plan(refusals=reasons, advice=advice)
         warnings = [f"{absent} will keep the previous passwords until ONLINE again."] if absent else []
-        self.lines = [line for warning in warnings for line in wrapped(warning)]
-        actions = [rules.describe(rotation, action, routers) for rotation, action in self.actions]
+        actions = [rules.describe(rotation, action, routers) for rotation, action in chosen]
         log("plan-made", plan="\n".join(numbered(actions)), dry_run=self.dry_run)
-        scope = [phrase for rotation, action in self.actions for phrase in rules.scope(rotation, action, routers)]
-        return Plan(actions=actions, scope=scope, warnings=warnings, may_grow="the number of Routers")
+        scope = [phrase for rotation, action in chosen for phrase in rules.scope(rotation, action, routers)]
+        found = _Found(actions=chosen, warnings=warnings)
+        return Plan(found=found, actions=actions, scope=scope, warnings=warnings, may_grow="the number of Routers")
 
-    def refusal(self, plan: Plan, outputs: object) -> StepError:
+    def refusal(self, plan: Plan[_Found], outputs: object) -> StepError:
         """Put the reasons into the summary even if the run is not dry."""
-        return Refused.because(plan.refusals, self.outputs(self.describe_refusal(plan)), plan.advice)
+        return Refused.because(plan.refusals, self.outputs(self.describe_refusal(plan), plan.found), plan.advice)
 
-    def apply(self) -> None:
-        for rotation, action in self.actions:
+    def apply(self, found: _Found) -> None:
+        self.lines += [line for warning in found.warnings for line in wrapped(warning)]
+        for rotation, action in found.actions:
             self.lines += wrapped(self._rotate(rotation, action))
 
-    def verify(self) -> None:
+    def verify(self, found: _Found) -> None:
         for user, password in self.logins.items():
             self.servers.verify_login(user, password)
 
-    def conclude(self) -> None:
+    def conclude(self, found: _Found) -> None:
         if self.workflow and (own := take_offered()):
             # The rest of an incident is more urgent than the old password.
             offer(*remaining_advice(RUNBOOK.name, vars(self.options)), *own)
 
-    def outputs(self, summary: str) -> RotateCredentialsOutputs:
+    def outputs(self, summary: str, found: _Found | None) -> RotateCredentialsOutputs:
         return RotateCredentialsOutputs(summary=summary or "\n".join(self.lines), next_command=self.next_command)
 
     def _rotate(self, rotation: Rotation, action: Action) -> str:

@@ -36,6 +36,7 @@ from steps.core.report.text import DRY_RUN
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.scale_cluster import removal
 from steps.runbooks.scale_cluster.plan import Action, CurrentSize, describe, plan
+from steps.runbooks.scale_cluster.plan import Plan as Scaling
 from steps.runbooks.scale_cluster.runbook import RUNBOOK
 
 NAME = RUNBOOK.name
@@ -86,9 +87,16 @@ class ScaleClusterOutputs:
     git_change: str = parameter(gitops.OUTPUT_HELP, is_global=True, default="")
 
 
-class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs]):
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read."""
+
+    scaling: Scaling
+    git_change: str = ""
+
+
+class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
     declaration = RUNBOOK
-    git_change = ""
 
     def __init__(self, options: ScaleClusterOptions) -> None:
         super().__init__(options)
@@ -96,39 +104,39 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs]):
         self.can_resume = bool(workflow)
         self.workflow = workflow or f"{NAME}-{secrets.token_hex(4)}"
 
-    def lock_refusals(self) -> list[str]:
+    def lock_refusals(self, found: _Found | None = None) -> list[str]:
         """Also refuse another runbook's lock in this workflow, because releasing it would lose its rollback state."""
         lock = cluster_lock.read(self.resource)
         if lock is None or interrupted_run(self.resource, self.workflow, NAME):
             return []
         return [cluster_lock.locked_message(self.cluster, lock)]
 
-    def plan(self) -> Plan:
+    def plan(self) -> Plan[_Found]:
         options = self.options
         servers, routers = options.servers, options.routers
         if servers is None and routers is None:
             raise BadParameters("Specify servers, routers or both.")
         current = self._current_size(self.snapshot, servers)
-        self.scaling = plan(
+        scaling = plan(
             current, servers, routers, allow_outage=options.allow_outage, delete_claims=options.delete_claims
         )
-        actions = self.scaling.actions
-        refusals = self._refusals(current)
+        actions = scaling.actions
+        refusals = self._refusals(current, scaling)
         all_refusals = refusals + self.lock_refusals()
         log("plan-made", cluster=self.cluster, plan=[str(action) for action in actions], refusals=all_refusals)
-        if not all_refusals:
-            self.git_change = gitops.announce(self.resource, _spec_change(current, servers, routers))
+        git_change = "" if all_refusals else gitops.announce(self.resource, _spec_change(current, servers, routers))
         return Plan(
+            found=_Found(scaling=scaling, git_change=git_change),
             refusals=refusals,
-            warnings=self.scaling.warnings,
+            warnings=scaling.warnings,
             # The new primary depends on the applier queues, so an approval does not fix it.
             scope=["switch the primary" if action.kind == "move-primary" else str(action) for action in actions],
-            text=describe(self.scaling, dry_run=True).removeprefix(f"{DRY_RUN} "),
+            text=describe(scaling, dry_run=True).removeprefix(f"{DRY_RUN} "),
             seconds=600 + options.timeout_seconds * len(actions),
         )
 
-    def apply(self) -> None:
-        actions = self.scaling.actions
+    def apply(self, found: _Found) -> None:
+        actions = found.scaling.actions
         try:
             for number, action in enumerate(actions, start=1):
                 log("action-started", number=number, of=len(actions), what=str(action))
@@ -141,10 +149,11 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs]):
                 cluster_lock.try_to_release(self.kube, self.cluster, self.workflow)
             raise
 
-    def verify(self) -> None:
+    def verify(self, found: _Found) -> None:
         """Do nothing, because `apply_action` waits until the cluster shows the result of each action."""
 
-    def outputs(self, summary: str) -> ScaleClusterOutputs:
+    def outputs(self, summary: str, found: _Found | None) -> ScaleClusterOutputs:
+        assert found is not None
         before = self.snapshot
         after = before if summary else read_cluster(self.kube, self.cluster, self.credentials)
         return ScaleClusterOutputs(
@@ -153,8 +162,8 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs]):
             routers_before=before.cluster.router_count,
             routers_after=after.cluster.router_count,
             primary=after.topology.primary.pod if after.topology.primary else "",
-            plan=summary or describe(self.scaling, dry_run=False),
-            git_change=self.git_change,
+            plan=summary or describe(found.scaling, dry_run=False),
+            git_change=found.git_change,
         )
 
     def _current_size(self, snapshot: ClusterSnapshot, servers: int | None) -> CurrentSize:
@@ -179,8 +188,8 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs]):
             unsound=unsound_members(topology, self.credentials),
         )
 
-    def _refusals(self, current: CurrentSize) -> list[str]:
-        snapshot, actions = self.snapshot, self.scaling.actions
+    def _refusals(self, current: CurrentSize, scaling: Scaling) -> list[str]:
+        snapshot, actions = self.snapshot, scaling.actions
         kinds = {action.kind for action in actions}
         refusals, sound = [], []
         if "move-primary" in kinds:
@@ -190,7 +199,7 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs]):
             refusals += snapshot.pending.reasons()
         removed = [action.pod for action in actions if action.kind == "remove-server"]
         data = removal.check(snapshot, removed, self.credentials, self.options.delete_claims, sound)
-        return [*refusals, *self.scaling.refusals, *data.refusals]
+        return [*refusals, *scaling.refusals, *data.refusals]
 
     def _secure_data(self, action: Action) -> None:
         """Wait until the other members have applied the transactions of the server to remove, and record the result.

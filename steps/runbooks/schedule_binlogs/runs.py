@@ -16,10 +16,10 @@ from steps.clients.kube.workflows import OVER, instance_labels
 from steps.cluster.client import Kube
 from steps.cluster.resource import Cluster
 from steps.cluster.waiting import is_being_created
-from steps.core.advice import submit
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.registry import find_step
+from steps.core.submission import submit
 from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL, arguments_of, template_of
 from steps.orchestration.schedules.start import ARCHIVE, BACKUP, GUARD, create_run, new_workflow
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
 from steps.clients.kube.api import Object
@@ -36,7 +37,7 @@ from steps.runbooks.set_config.plan import MemberSettings, Plan
 from steps.runbooks.set_config.restart import bring_back, lock_lifetime, roll
 from steps.runbooks.set_config.rollback import SavedConfig, undo
 from steps.runbooks.set_config.runbook import RUNBOOK
-from steps.runbooks.set_config.settings import forbidden, parse
+from steps.runbooks.set_config.settings import Setting, forbidden, parse
 from steps.runbooks.set_config.survey import TIMEOUT, ConfigSurvey, inspect_config
 from steps.runbooks.set_config.validate import sources_of
 
@@ -63,116 +64,131 @@ class SetConfigOutputs:
     git_change: str = parameter(gitops.OUTPUT_HELP, is_global=True, default="")
 
 
-class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs]):
-    """A change of settings. It has no test clients, so it is not a `MeasuredChange`.
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read.
 
     Attributes:
-        survey: The members' settings and the changes that they need, once they have been read.
+        survey: The members' settings and the changes that they need. A resumed run reads them in `apply`.
         saved: The state that a rollback restores. A refused run has none.
     """
 
-    declaration = RUNBOOK
     survey: ConfigSurvey | None = None
-    saved: SavedConfig
-    is_refused = False
+    saved: SavedConfig | None = None
+    is_refused: bool = False
+
+
+class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
+    """A change of settings. It has no test clients, so it is not a `MeasuredChange`."""
+
+    declaration = RUNBOOK
     polls_stop_reason = True
     restarted: Sequence[str] = ()
+    _resumed_survey: ConfigSurvey | None = None
 
-    def plan(self) -> frame.Plan:
+    @cached_property
+    def requested(self) -> list[Setting] | None:
         text = self.options.settings or ""
-        self.requested = parse(text) if text.strip() else None
+        return parse(text) if text.strip() else None
+
+    def plan(self) -> frame.Plan[_Found]:
+        requested = self.requested
         if self.interrupted:
-            self.saved = SavedConfig.of(self.interrupted.previous_state)
-            return frame.Plan()
+            return frame.Plan(found=_Found(saved=SavedConfig.of(self.interrupted.previous_state)))
         reasons = reasons_not_to_restart(self.snapshot, allow_outage=True)
         try:
-            self.survey = survey = self._inspect()
+            survey = self._inspect()
         except StepError:
             if not refusals(self.snapshot, self.workflow):
                 raise
             # Report the state of the cluster instead of the planning error that it has caused.
-            return frame.Plan(refusals=reasons + forbidden(self.requested or []))
+            return frame.Plan(refusals=reasons + forbidden(requested or []), waits_for_move=False)
         plan = survey.plan
         reasons += survey.refusals
         reasons = reasons or self._refusals_of(plan)
-        self.is_refused = bool(reasons or self.lock_refusals())
-        if self.is_refused:
-            return frame.Plan(refusals=reasons)
-        self.saved = _current_config(self.kube, self.cluster, self.credentials, plan)
+        if reasons or self.lock_refusals():
+            found = _Found(survey=survey, is_refused=True)
+            return frame.Plan(found=found, refusals=reasons, waits_for_move=bool(plan.restarts))
+        saved = _current_config(self.kube, self.cluster, self.credentials, plan)
         is_done = plan.is_done and not self.dry_run  # A dry run shows the current values in any case.
         return frame.Plan(
+            found=_Found(survey=survey, saved=saved),
             scope=plan.scope(),
             text=_describe(survey, [], self.cluster),
             nothing_to_do=_summary(self.cluster, survey, [], "already applied") if is_done else "",
-            state=self.saved.values(),
+            state=saved.values(),
             seconds=lock_lifetime(len(plan.restarts)),
+            waits_for_move=bool(plan.restarts),
         )
 
-    def disturbs_move(self) -> bool:
-        return super().disturbs_move() and bool(self.survey and self.survey.plan.restarts)
-
-    def apply(self) -> None:
+    def apply(self, found: _Found) -> None:
         """Store the settings, apply the dynamic variables, and restart servers for the static ones."""
         kube, cluster, credentials = self.kube, self.cluster, self.credentials
-        if self.survey is None:  # The run is resumed, and a server may still be restarting.
-            bring_back(kube, cluster, credentials, self.saved.servers, START_SECONDS)
-            self.survey = self._inspect()
-        if self.survey.refusals:
-            raise BadParameters(f"The run cannot be resumed: {'; '.join(self.survey.refusals)}.")
-        plan = self.survey.plan
-        cluster_config.write(kube, cluster, self.saved.wrote, [self.saved.files])
+        assert found.saved is not None
+        survey = found.survey
+        if survey is None:  # The run is resumed, and a server may still be restarting.
+            bring_back(kube, cluster, credentials, found.saved.servers, START_SECONDS)
+            survey = self._resumed_survey = self._inspect()
+        if survey.refusals:
+            raise BadParameters(f"The run cannot be resumed: {'; '.join(survey.refusals)}.")
+        plan = survey.plan
+        cluster_config.write(kube, cluster, found.saved.wrote, [found.saved.files])
         if plan.restarts:
             # Apply dynamic settings first, so that a rejected value is detected before any restart. Persist them only
             # after the restarts, because a bad persisted value cannot be reset on a stopped server.
-            _set_dynamic(kube, cluster, credentials, plan, self.saved, persist=False)
+            _set_dynamic(kube, cluster, credentials, plan, found.saved, persist=False)
             static = replace(plan, requested=tuple(each for each in plan.requested if each.name in plan.static))
             self.restarted = roll(
                 kube,
                 cluster,
                 credentials,
                 plan.restarts,
-                self.saved.servers,
+                found.saved.servers,
                 workflow=self.workflow,
                 seconds=self.options.member_timeout_seconds,
                 stop_reason=self.stop_reason,
                 verify=lambda pod: _read_back(kube, cluster, credentials, static, pod),
             )
-        _set_dynamic(kube, cluster, credentials, plan, self.saved, persist=True)
+        _set_dynamic(kube, cluster, credentials, plan, found.saved, persist=True)
 
-    def verify(self) -> None:
-        assert self.survey is not None
-        for member in self.survey.plan.states:
-            _read_back(self.kube, self.cluster, self.credentials, self.survey.plan, member.pod)
+    def verify(self, found: _Found) -> None:
+        survey = found.survey or self._resumed_survey
+        assert survey is not None
+        for member in survey.plan.states:
+            _read_back(self.kube, self.cluster, self.credentials, survey.plan, member.pod)
 
     def roll_back(self) -> str:
-        done = undo(self.kube, self.cluster, self.workflow, self.saved, credentials=self.credentials)
+        saved = SavedConfig.of(self.held.lock.previous_state)
+        done = undo(self.kube, self.cluster, self.workflow, saved, credentials=self.credentials)
         return f"The change was rolled back: {'; '.join(done)}."
 
-    def outputs(self, summary: str) -> SetConfigOutputs:
+    def outputs(self, summary: str, found: _Found | None) -> SetConfigOutputs:
+        found = found or _Found()
+        survey = found.survey or self._resumed_survey
         restarted = ",".join(self.restarted)
-        names = self.survey.plan.changed_names if self.survey else []
+        names = survey.plan.changed_names if survey else []
         has_failed = not (summary or self.verified)
-        if self.survey is None or self.is_refused or has_failed:
+        if survey is None or found.saved is None or has_failed:
             return SetConfigOutputs("", len(names), restarted, summary or f"{self.cluster}: the change failed")
         # Compare the saved files, because an interrupted attempt may already have changed spec.mycnf.
-        old, new = self.saved.files.mycnf, self.saved.wrote.mycnf
+        old, new = found.saved.files.mycnf, found.saved.wrote.mycnf
         return SetConfigOutputs(
             changed=",".join(names),
             drift=len(names),
             restarted=restarted,
-            summary=summary or _summary(self.cluster, self.survey, self.restarted, "verified on every member"),
+            summary=summary or _summary(self.cluster, survey, self.restarted, "verified on every member"),
             git_change=gitops.announce(self.resource, {"mycnf": new} if new != old else {}),
         )
 
-    def refusal(self, plan: frame.Plan, outputs: object) -> StepError:
-        if self.survey and plan.refusals == self.survey.refusals:
+    def refusal(self, plan: frame.Plan[_Found], outputs: object) -> StepError:
+        if plan.found and plan.found.survey and plan.refusals == plan.found.survey.refusals:
             return BadParameters(f"Nothing was changed: {'; '.join(plan.refusals)}.", outputs)
         return super().refusal(plan, outputs)
 
-    def describe_refusal(self, plan: frame.Plan) -> str:
-        if self.survey is None:
-            return super().describe_refusal(plan)
-        return describe_dry_run(self.survey, plan.refusals, self.cluster)
+    def describe_refusal(self, plan: frame.Plan[_Found]) -> str:
+        if plan.found and plan.found.survey:
+            return describe_dry_run(plan.found.survey, plan.refusals, self.cluster)
+        return super().describe_refusal(plan)
 
     def _inspect(self) -> ConfigSurvey:
         survey = inspect_config(self.kube, self.snapshot, self.credentials, self.requested)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import cached_property
 
 import click
 
@@ -30,6 +31,7 @@ from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.report.text import numbered, wrapped
+from steps.core.submission import submit
 from steps.orchestration.frame.change import Plan
 from steps.orchestration.frame.measured import MeasuredChange
 from steps.orchestration.measured import MeasuredRun, measured_output
@@ -92,23 +94,35 @@ class SetResourcesOutputs:
     git_change: str = parameter(gitops.OUTPUT_HELP, is_global=True, default="")
 
 
-class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs]):
-    declaration = RUNBOOK
-    warnings: Sequence[str] = ()
-    git_change = ""
-    suspended: ClusterLock | None = None
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read."""
 
-    def plan(self) -> Plan:
+    change: Change
+    suspended: ClusterLock | None = None
+    warnings: Sequence[str] = ()
+    git_change: str = ""
+
+
+class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Found]):
+    declaration = RUNBOOK
+    rollout: Rollout | None = None
+    _later_warnings: Sequence[str] = ()
+
+    @cached_property
+    def restart_options(self) -> RestartOptions:
+        options = self.options
+        return RestartOptions(member_seconds=options.member_timeout_seconds, allow_outage=options.allow_outage)
+
+    def plan(self) -> Plan[_Found]:
         options = self.options
         request = _parse_request(options.cpu, options.memory, options.buffer_pool)
-        self.restart_options = RestartOptions(
-            member_seconds=options.member_timeout_seconds, allow_outage=options.allow_outage
-        )
         if self.interrupted:
             saved = self.interrupted.previous_state
-            self._adopt(Change.of(saved), saved.get("warnings", []))
-            return Plan()
+            found = self._adopt(Change.of(saved), saved.get("warnings", []))
+            return Plan(found=found, measures=_can_be_measured(found.change))
         planned = None
+        suspended = None
         if request.memory:
             login = find_login(self.kube, self.resource).credentials
             planned = plan_rescue(self.kube, read_cluster(self.kube, self.cluster, login), request)
@@ -118,39 +132,44 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs]):
                 return Plan(refusals=reasons)  # The survey needs every server. The frame reports the lock.
             planned = survey(self.kube, self.snapshot, self.credentials, request, self.restart_options)
         else:
-            self.suspended = unfinished_rollback(self.kube, self.resource, self.workflow)
+            suspended = unfinished_rollback(self.kube, self.resource, self.workflow)
         change, reasons = planned.change, planned.refusals
+        found = _Found(change=change, suspended=suspended)
         if options.measure and not change.restarts:
             consequence = "downtime cannot be measured: set measure=false"
             reasons += self.snapshot.cluster_set.replica_refusals(self.cluster, consequence)
         if reasons:
-            return Plan(refusals=reasons, advice=outage_advice(NAME, options, reasons, self.resource.server_count))
+            ways = outage_advice(NAME, options, reasons, self.resource.server_count)
+            return Plan(found=found, refusals=reasons, advice=ways)
         manager = gitops.manager_of(self.resource)
         if change.grows and manager and manager.syncs and not options.sync_paused:
             reason = (
                 f"{manager} manages {self.cluster}, and a sync could restore a memory limit that the larger buffer "
                 f"pool exceeds. Pause the sync ({manager.pause}), and confirm that with sync-paused"
             )
-            return Plan(refusals=[reason], advice=[resubmit(NAME, options, f"{reason}.", sync_paused=True)])
+            return Plan(
+                found=found, refusals=[reason], advice=[resubmit(NAME, options, f"{reason}.", sync_paused=True)]
+            )
         log("plan-made", cluster=self.cluster, changes=change.lines(), plan="; ".join(planned.steps))
-        self._adopt(change, planned.warnings)
         return Plan(
+            found=self._adopt(change, planned.warnings, suspended),
+            measures=_can_be_measured(change),
             warnings=planned.warnings,
             scope=[*change.lines(), *planned.steps] if change.is_rescue else change.scope(),
-            text="\n".join([f"On cluster {self.cluster}:", *self._values(), "It would:", *numbered(planned.steps)]),
+            text="\n".join([f"On cluster {self.cluster}:", *_values(change), "It would:", *numbered(planned.steps)]),
             nothing_to_do=f"{self.cluster} already has these resources." if change.is_empty else "",
             state={
                 **change.state(),
                 "warnings": planned.warnings,
-                SUSPENDED: self.suspended and self.suspended.stored(),
+                SUSPENDED: suspended and suspended.stored(),
             },
             seconds=RUNBOOK.rollback_seconds * self.resource.server_count,
         )
 
-    def lock_refusals(self) -> list[str]:
-        return [] if self.suspended else super().lock_refusals()
+    def lock_refusals(self, found: _Found | None = None) -> list[str]:
+        return [] if found and found.suspended else super().lock_refusals(found)
 
-    def apply(self) -> None:
+    def apply(self, found: _Found) -> None:
         if suspended := self.held.lock.suspended:
             self.held.save({SUSPENDED: keeping_memory(suspended, self.options.memory).stored()})
         self.rollout = Rollout(
@@ -158,7 +177,7 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs]):
             cluster=self.cluster,
             credentials=self.credentials,
             lock=self.held.lock,
-            change=self.change,
+            change=found.change,
             options=self.restart_options,
             pending_seconds=self.options.pending_timeout_seconds,
             on_progress=self.record,
@@ -170,54 +189,60 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs]):
         except StepError as error:
             if reason := self.stop_reason():
                 raise Temporary(f"Stopped: {reason}. A retry resumes, or the exit handler rolls back.") from error
-            if self.change.is_rescue and "(OOMKilled)" in str(error):
+            if found.change.is_rescue and "(OOMKilled)" in str(error):
                 memory = format_amount("memory", 2 * amount(self.options.memory))
                 error.advice.append(
                     resubmit(NAME, self.options, "A server was killed with the new limit too.", memory=memory)
                 )
             raise
 
-    def verify(self) -> None:
+    def verify(self, found: _Found) -> None:
+        assert self.rollout is not None
         self.rollout.verify()
 
-    def conclude(self) -> None:
-        if not self.change.is_rescue:
-            super().conclude()
+    def conclude(self, found: _Found) -> None:
+        if not found.change.is_rescue:
+            super().conclude(found)
             return
+        assert self.rollout is not None
         if down := ", ".join(self.rollout.down):
-            self.warnings = [*self.warnings, f"not ONLINE yet: {down}."]
+            self._later_warnings = [f"not ONLINE yet: {down}."]
         if not (outdated := outdated_pods(self.kube.servers(self.cluster), update_revision(self.kube, self.cluster))):
             resume_updates(self.kube, self.cluster)
             return
         reason = f"{', '.join(map(name_of, outdated))} must still restart to get the new resources."
-        self.warnings = [*self.warnings, reason]
+        self._later_warnings = [*self._later_warnings, reason]
         if down:
-            advice.offer(advice.submit("repair-cluster", f"Not ONLINE: {down}.", cluster=self.cluster, dry_run=False))
+            advice.offer(submit("repair-cluster", f"Not ONLINE: {down}.", cluster=self.cluster, dry_run=False))
         advice.offer(resubmit(NAME, self.options, reason, Risk.DOWNTIME, allow_outage=self.resource.server_count < 3))
 
     def roll_back(self) -> str:
         return roll_back(self.kube, self.cluster, self.held.lock)
 
-    def outputs(self, summary: str) -> SetResourcesOutputs:
+    def outputs(self, summary: str, found: _Found | None) -> SetResourcesOutputs:
+        if found is None:
+            return outputs_of(self, summary, (), "")
+        warnings = [*found.warnings, *self._later_warnings]
         if summary:
-            return outputs_of(self, summary, self.warnings, self.git_change)
+            return outputs_of(self, summary, warnings, found.git_change)
         outcome = "changed and verified" if self.verified else "this change failed"
-        summary = self.summary_after([f"{self.cluster}: {outcome}", *self._values()])
-        return outputs_of(
-            self, summary, self.warnings, self.git_change if self.verified or self.change.is_rescue else ""
-        )
+        summary = self.summary_after([f"{self.cluster}: {outcome}", *_values(found.change)])
+        is_kept = self.verified or found.change.is_rescue
+        return outputs_of(self, summary, warnings, found.git_change if is_kept else "")
 
-    def _adopt(self, change: Change, warnings: Sequence[str]) -> None:
-        self.change = change
-        self.warnings = warnings
-        self.git_change = _git_change(self.resource, change)
-        self.measures &= change.restarts or change.resizes
-        if change.is_rescue:
-            self.measures = False
+    def _adopt(self, change: Change, warnings: Sequence[str], suspended: ClusterLock | None = None) -> _Found:
+        if change.is_rescue:  # The servers that are up may not accept the root Secret.
             self.credentials = find_login(self.kube, self.resource).credentials
+        git_change = _git_change(self.resource, change)
+        return _Found(change=change, suspended=suspended, warnings=warnings, git_change=git_change)
 
-    def _values(self) -> list[str]:
-        return [f"  {line}" for line in self.change.lines()]
+
+def _can_be_measured(change: Change) -> bool:
+    return (change.restarts or change.resizes) and not change.is_rescue
+
+
+def _values(change: Change) -> list[str]:
+    return [f"  {line}" for line in change.lines()]
 
 
 @step(RUNBOOK.name, "change")

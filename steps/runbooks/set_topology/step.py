@@ -6,6 +6,7 @@ stores what the rollback needs. The step therefore replaces the parts of the fra
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
@@ -13,13 +14,13 @@ import click
 
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.cluster import options as shared
-from steps.cluster.group_mode.plan import ACCEPTABLE, Mode, findings, numbering, unaccepted
+from steps.cluster.group_mode.plan import ACCEPTABLE, Finding, GroupInventory, Mode, findings, numbering, unaccepted
 from steps.cluster.group_mode.survey import inspect_group
 from steps.cluster.group_mode.switch import divergence_refusals, roles, to_multi, to_single
 from steps.cluster.locks import cluster_lock, multi_primary
 from steps.cluster.locks.hold import expiry_time
 from steps.cluster.restarts.soundness import DIVERGENCE
-from steps.cluster.topology import read_topology
+from steps.cluster.topology import Topology, read_topology
 from steps.cluster.waiting import ClusterSnapshot, read_cluster, read_settled_cluster
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError
@@ -78,88 +79,103 @@ class SetTopologyOutputs:
     summary: str = parameter("Summary of the switch or the dry run, with any findings.", is_global=True)
 
 
-class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs]):
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read."""
+
+    target: Mode
+    lifetime_seconds: int
+    topology: Topology
+    group: GroupInventory
+    obstacles: Sequence[Finding]
+
+
+class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
     """One attempt to switch the mode.
 
     Attributes:
-        mode: The current mode, or None if the members disagree or a switch is in progress.
+        mode: The mode to which this attempt has switched, or None if it has not finished a switch.
         record: The multi-primary annotation that this attempt has written.
     """
 
     declaration = RUNBOOK
     record: multi_primary.MultiPrimaryMode | None = None
+    mode: Mode | None = None
     result = ""
 
     @cached_property
     def snapshot(self) -> ClusterSnapshot:
         # The operator cannot finish its pending work in multi-primary mode, so do not wait for it when leaving that.
-        read = read_settled_cluster if self.target is Mode.MULTI else read_cluster
+        read = read_settled_cluster if Mode(self.options.mode) is Mode.MULTI else read_cluster
         return read(self.kube, self.cluster, self.credentials)
 
-    def lock_refusals(self) -> list[str]:
+    def lock_refusals(self, found: _Found | None = None) -> list[str]:
         lock = cluster_lock.read_annotation(self.resource)
         return [cluster_lock.locked_message(self.cluster, lock)] if lock else []
 
-    def plan(self) -> Plan:
+    def plan(self) -> Plan[_Found]:
         options, primary = self.options, self.options.primary
-        self.target = target = Mode(options.mode)
+        target = Mode(options.mode)
         accepted = parse_accepted(options.accept)
         if options.lifetime and target is Mode.SINGLE:
             raise BadParameters("lifetime applies only to mode=multi-primary. Omit it for single-primary mode.")
         if primary and target is Mode.MULTI:
             raise BadParameters("primary applies only to mode=single-primary. Omit it for multi-primary mode.")
-        self.lifetime_seconds = parse_lifetime(options.lifetime) if options.lifetime else 0
-        self.topology = topology = self.snapshot.topology
+        lifetime_seconds = parse_lifetime(options.lifetime) if options.lifetime else 0
+        topology = self.snapshot.topology
         chosen = topology.member_in_pod(primary) if primary else None
         if primary and (chosen is None or chosen.state != "ONLINE"):
             raise BadParameters(
                 f"No ONLINE member of {self.cluster} runs in pod {primary!r}. The members are: {roles(topology)}."
             )
         waiting = [f"{name_of(pod)} {problem}" for pod in self.snapshot.servers if (problem := why_not_ready(pod))]
-        self.group = replace(inspect_group(topology, self.credentials), waiting=waiting)
-        self.mode = self.group.mode
-        self.obstacles = [] if self.mode is target else findings(self.group, target)
-        shared.log_obstacles(self.obstacles, accepted)
+        group = replace(inspect_group(topology, self.credentials), waiting=waiting)
+        obstacles = [] if group.mode is target else findings(group, target)
+        found = _Found(
+            target=target, lifetime_seconds=lifetime_seconds, topology=topology, group=group, obstacles=obstacles
+        )
+        shared.log_obstacles(obstacles, accepted)
         refusals = []
         if target is Mode.MULTI:
             refusals += self.snapshot.cluster_set.multi_primary_refusals(self.cluster)
             refusals += self.snapshot.pending.reasons()
-        if self.mode is target:
-            return Plan(refusals=refusals, text=f"{self.cluster} is already in {target.value} mode: {roles(topology)}")
+        if group.mode is target:
+            text = f"{self.cluster} is already in {target.value} mode: {roles(topology)}"
+            return Plan(found=found, refusals=refusals, text=text)
 
-        refusals += [str(finding) for finding in unaccepted(self.obstacles, accepted)]
-        needed = [finding.name for finding in self.obstacles if finding.acceptable]
+        refusals += [str(finding) for finding in unaccepted(obstacles, accepted)]
+        needed = [finding.name for finding in obstacles if finding.acceptable]
         if not (primary and DIVERGENCE in accepted):
             refusals += divergence_refusals(
                 options.namespace, topology, self.credentials, target, primary or "", needed
             )
         losses = [f"accept {name}" for name in needed if name not in TRANSIENT_FINDINGS]
-        return Plan(refusals=refusals, scope=[f"switch to {target.value} mode", *losses], text=self._describe_switch())
+        scope = [f"switch to {target.value} mode", *losses]
+        return Plan(found=found, refusals=refusals, scope=scope, text=self._describe_switch(found))
 
-    def apply(self) -> None:
+    def apply(self, found: _Found) -> None:
         options, seconds = self.options, self.options.timeout_seconds
         earlier = multi_primary.read(self.resource) or multi_primary.MultiPrimaryMode("", "", "")
-        self.mode = None
-        if self.target is Mode.SINGLE:
+        if found.target is Mode.SINGLE:
             to_single(self.kube, self.cluster, self.credentials, earlier, options.primary or "", seconds)
         else:
             record = multi_primary.MultiPrimaryMode(
                 workflow=self.workflow,
                 since=cluster_lock.now(),
-                primary=self.topology.primary.pod if self.topology.primary else earlier.primary,
+                primary=found.topology.primary.pod if found.topology.primary else earlier.primary,
                 lifetime=options.lifetime or "",
-                expires=expiry_time(self.lifetime_seconds) if options.lifetime else "",
+                expires=expiry_time(found.lifetime_seconds) if options.lifetime else "",
                 numbers=earlier.numbers,
             )
             multi_primary.write(self.kube, self.cluster, record)
             self.record = record
             to_multi(self.kube, self.cluster, self.credentials, record, seconds)
-        self.mode = self.target
+        self.mode = found.target
 
-    def verify(self) -> None:
-        self.topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
+    def verify(self, found: _Found) -> None:
+        topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
         seconds = self.options.timeout_seconds
-        writers = write_through(self.kube, self.cluster, self.topology, self.credentials, self.workflow, seconds)
+        writers = write_through(self.kube, self.cluster, topology, self.credentials, self.workflow, seconds)
         lines = [f"a write through {router} was accepted by {pod}" for router, pod in sorted(writers.items())]
         if not writers:
             lines.append("no Router is ready, so writes through a Router were not tested")
@@ -168,34 +184,38 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs]):
             ending = f"automatically at {expires}" if expires else "only with mode=single-primary"
             for note in [f"the cluster switches back {ending}", *_warnings(self.options.lifetime)]:
                 lines += wrapped(note)
-        lines += [f"accepted: {finding}" for finding in self.obstacles]
-        before = self.group.mode.value if self.group.mode else "mixed"
-        change = "unchanged" if self.group.mode is self.target else f"was {before}"
-        heading = f"{self.cluster}: {self.target.value} ({change})"
-        self.result = "\n  ".join([heading, f"majority view: {roles(self.topology)}", *lines])
+        lines += [f"accepted: {finding}" for finding in found.obstacles]
+        before = found.group.mode.value if found.group.mode else "mixed"
+        change = "unchanged" if found.group.mode is found.target else f"was {before}"
+        heading = f"{self.cluster}: {found.target.value} ({change})"
+        self.result = "\n  ".join([heading, f"majority view: {roles(topology)}", *lines])
 
-    def outputs(self, summary: str) -> SetTopologyOutputs:
-        topology = self.topology if summary else read_topology(self.kube, self.cluster, credentials=self.credentials)
+    def outputs(self, summary: str, found: _Found | None) -> SetTopologyOutputs:
+        assert found is not None
+        if summary:
+            topology, mode = found.topology, found.group.mode
+        else:
+            topology, mode = read_topology(self.kube, self.cluster, credentials=self.credentials), self.mode
         online = [member for member in topology.members if member.state == "ONLINE"]
         expires = self.record.expires if self.record and self.mode else ""
         return SetTopologyOutputs(
-            mode=self.mode.value if self.mode else "",
+            mode=mode.value if mode else "",
             primaries=",".join(member.pod or member.host for member in online if member.role == "PRIMARY"),
             goes_back=bool(expires),
-            wait=f"{self.lifetime_seconds if expires else 0}s",
+            wait=f"{found.lifetime_seconds if expires else 0}s",
             expires=expires,
             summary=summary or self.result,
         )
 
-    def _describe_switch(self) -> str:
-        items, lifetime = [f"now: {roles(self.topology)}"], self.options.lifetime
-        if self.target is Mode.MULTI:
-            numbers = numbering(self.group.servers)
+    def _describe_switch(self, found: _Found) -> str:
+        items, lifetime = [f"now: {roles(found.topology)}"], self.options.lifetime
+        if found.target is Mode.MULTI:
+            numbers = numbering(found.group.servers)
             items += [f"{pod}: auto_increment_increment={n}, offset={k}" for pod, (n, k) in numbers.items()]
             items.append(f"it would switch back after {lifetime}" if lifetime else "it would stay in this mode")
             items += _warnings(lifetime)
-        items += [f"accepted: {finding}" for finding in self.obstacles]
-        return "\n".join([f"This would switch {self.cluster} to {self.target.value} mode:", *numbered(items)])
+        items += [f"accepted: {finding}" for finding in found.obstacles]
+        return "\n".join([f"This would switch {self.cluster} to {found.target.value} mode:", *numbered(items)])
 
     def may_have_changed(self) -> bool:
         """Return whether an earlier attempt may have written the multi-primary annotation."""

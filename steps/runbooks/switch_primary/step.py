@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping
 from contextlib import nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import click
 
@@ -18,7 +18,7 @@ from steps.cluster.health.read_facts import read_route
 from steps.cluster.restarts.election import applier_queues, election_weights
 from steps.cluster.restarts.set_primary import move_primary, require_settled
 from steps.cluster.restarts.soundness import DIVERGENCE, switch_refusals, unsound_members
-from steps.cluster.topology import read_topology
+from steps.cluster.topology import Member, read_topology
 from steps.cluster.waiting import ClusterSnapshot
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, TimedOut
@@ -94,14 +94,23 @@ class SwitchPrimaryOutputs:
     summary: str = parameter("Summary of the switch or the dry run, with the reason for the choice.", is_global=True)
 
 
-class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs]):
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read."""
+
+    old_primary: str
+    new_primary: str = ""
+    choice: Choice | None = None
+
+
+class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _Found]):
     declaration = RUNBOOK
     interval = INTERVAL_SECONDS
     completed = "The primary was switched"
-    new_primary = ""
+    started = 0.0
     confirmation = "the switch did not complete"
 
-    def plan(self) -> Plan:
+    def plan(self) -> Plan[_Found]:
         options = self.options
         accepted = shared.accepted_findings(options.accept, [DIVERGENCE])
         if accepted and not options.to:
@@ -110,43 +119,45 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs]):
             )
         topology = self.snapshot.topology
         saved = self.interrupted.previous_state if self.interrupted else {}
-        self.old_primary: str = saved.get("from") or (topology.primary.pod if topology.primary else "")
+        old_primary: str = saved.get("from") or (topology.primary.pod if topology.primary else "")
+        found = _Found(old_primary=old_primary)
         on_node, warnings = self._pods_on_node()
-        if options.off_node and not saved and topology.primary and self.old_primary not in on_node:
-            self.measures = False
-            self.new_primary = self.old_primary
-            text = (
-                f"{self.cluster}: the primary {self.old_primary} is not on node {options.off_node}; nothing was changed"
+        if options.off_node and not saved and topology.primary and old_primary not in on_node:
+            found = replace(found, new_primary=old_primary)
+            text = f"{self.cluster}: the primary {old_primary} is not on node {options.off_node}; nothing was changed"
+            return Plan(
+                found=found, nothing_to_do="\n  warning: ".join([text, *warnings]), warnings=warnings, measures=False
             )
-            return Plan(nothing_to_do="\n  warning: ".join([text, *warnings]), warnings=warnings)
         if options.to in on_node:
-            return Plan(refusals=[f"{options.to} is on node {options.off_node}: name another member, or omit to"])
+            reason = f"{options.to} is on node {options.off_node}: name another member, or omit to"
+            return Plan(found=found, refusals=[reason])
         if (refusals := group_refusals(topology)) or self.lock_refusals():
-            return Plan(refusals=refusals)
+            return Plan(found=found, refusals=refusals)
         target = saved.get("to") or options.to
         contenders = [member.pod for member in topology.secondaries if target in (None, member.pod)]
         unsound = unsound_members(topology, self.credentials) if contenders else {}
         if not accepted and (refusals := switch_refusals(options.namespace, self.cluster, contenders, unsound)):
-            return Plan(refusals=refusals)
+            return Plan(found=found, refusals=refusals)
 
         avoided = dict.fromkeys(on_node, f"is on node {options.off_node} too") | unsound
-        self.choice = choice = choose(topology, candidates(self.kube, self.snapshot, self.credentials, avoided), target)
-        self.new_primary = new = choice.new.pod
+        choice = choose(topology, candidates(self.kube, self.snapshot, self.credentials, avoided), target)
+        new = choice.new.pod
+        found = replace(found, new_primary=new, choice=choice)
         log("plan-made", cluster=self.cluster, old=choice.old.pod, new=new, why=choice.why, seen=choice.comparison)
         if not choice.is_needed:
-            self.measures = False
-            return Plan(nothing_to_do=f"{self.cluster}: {choice.why}; nothing was changed")
+            return Plan(found=found, nothing_to_do=f"{self.cluster}: {choice.why}; nothing was changed", measures=False)
         require_settled(self.snapshot, new)
         # The best candidate depends on the applier queues, so an approval does not fix it.
-        scope = [f"switch the primary from {self.old_primary} to {options.to or 'the best candidate'}"]
+        scope = [f"switch the primary from {old_primary} to {options.to or 'the best candidate'}"]
         if new in unsound:
             scope.append(f"give up the rows that {new} lacks")
-        action = f"This would switch the primary of {self.cluster} from {self.old_primary} to {new}"
+        action = f"This would switch the primary of {self.cluster} from {old_primary} to {new}"
         return Plan(
+            found=found,
             text="\n".join([action, *_reasons(choice)]),
             warnings=[*choice.warnings, *warnings],
             scope=scope,
-            state={"from": self.old_primary, "to": new},
+            state={"from": old_primary, "to": new},
             seconds=600 + 2 * options.timeout_seconds + options.transaction_seconds,
         )
 
@@ -164,28 +175,29 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs]):
             return pods, [f"nodes cannot be read, so it is unknown whether {name} exists and which nodes are cordoned"]
         return pods, []
 
-    def apply(self) -> None:
+    def apply(self, found: _Found) -> None:
         self.started = time.monotonic()
         with self.writes.during(SWITCH) if self.writes else nullcontext():
             move_primary(
                 self.kube,
                 self.cluster,
-                self.new_primary,
+                found.new_primary,
                 self.credentials,
                 timeout=self.options.timeout_seconds,
                 running_seconds=self.options.transaction_seconds,
             )
 
-    def verify(self) -> None:
+    def verify(self, found: _Found) -> None:
+        assert found.choice is not None
         switch_seconds = time.monotonic() - self.started
-        routers = self._wait_for_routers()
+        routers = self._wait_for_routers(found.choice.new)
         if self.writes:
-            self.writes.reach(self.choice.new.id, self.options.timeout_seconds)
+            self.writes.reach(found.choice.new.id, self.options.timeout_seconds)
         router_seconds = time.monotonic() - self.started
         topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
-        if topology.primary is None or topology.primary.id != self.choice.new.id:
+        if topology.primary is None or topology.primary.id != found.choice.new.id:
             raise StepError(
-                f"{self.new_primary} became the primary of {self.cluster}, but a failover followed the switch: "
+                f"{found.new_primary} became the primary of {self.cluster}, but a failover followed the switch: "
                 f"{topology.summary()}. Check that member's log, and run check-cluster."
             )
         self.confirmation = (
@@ -193,28 +205,30 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs]):
             f"{router_seconds:.1f} s"
         )
 
-    def outputs(self, summary: str) -> SwitchPrimaryOutputs:
+    def outputs(self, summary: str, found: _Found | None) -> SwitchPrimaryOutputs:
+        assert found is not None
         impact = self.impact
-        primary = self.new_primary if summary else self.current_primary()
+        primary = found.new_primary if summary else self.current_primary()
         if not summary and not primary:
             log("primary-read-failed", why="no majority of the members reports a primary")
         return SwitchPrimaryOutputs(
-            old_primary=self.old_primary,
+            old_primary=found.old_primary,
             new_primary=primary,
             write_downtime_seconds=impact.write_downtime if impact else None,
             lost_writes=impact.lost if impact else None,
             app_downtime_seconds=impact.app_downtime if impact else None,
-            summary=summary or self._summary(),
+            summary=summary or self._summary(found),
         )
 
-    def _summary(self) -> str:
-        heading = f"{self.cluster}: primary {self.old_primary} -> {self.new_primary}"
+    def _summary(self, found: _Found) -> str:
+        assert found.choice is not None
+        heading = f"{self.cluster}: primary {found.old_primary} -> {found.new_primary}"
         results = [self.confirmation, *(self.impact_lines() or ["nothing was measured"])]
-        return "\n".join([heading, *(f"  {line}" for line in results), *_reasons(self.choice)])
+        return "\n".join([heading, *(f"  {line}" for line in results), *_reasons(found.choice)])
 
-    def _wait_for_routers(self) -> int:
+    def _wait_for_routers(self, new_primary: Member) -> int:
         """Wait until every ready Router sends writes to the new primary. Return the number of ready Routers."""
-        new_primary, seconds = self.choice.new, self.options.timeout_seconds
+        seconds = self.options.timeout_seconds
         for _ in poll(seconds, interval=LOOK_SECONDS):
             lagging = []
             ready = [pod for pod in self.kube.routers(self.cluster) if is_ready(pod)]

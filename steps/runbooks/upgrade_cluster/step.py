@@ -32,6 +32,7 @@ from steps.cluster.restarts.restart_plan import (
 )
 from steps.cluster.spec import gitops
 from steps.cluster.spec.innodbcluster import VERSION, release_of
+from steps.cluster.version_path import Version
 from steps.cluster.waiting import ClusterSnapshot, read_cluster
 from steps.core.advice import Advice, Risk, offer_only
 from steps.core.declare import option, option_field, parameter, step
@@ -183,39 +184,47 @@ def _acceptance(plan: Plan, cluster: Cluster, options: CheckUpgradeOptions) -> l
     return [resubmit(NAME, options, reason, Risk.DOWNTIME, accept=accept, **changes)]
 
 
-class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs]):
-    declaration = RUNBOOK
-    completed = "All members now run the new version"
+@dataclass(frozen=True, kw_only=True)
+class _Found:
+    """What the plan has read."""
+
+    target: Version
     state: Mapping[str, Any]
 
-    def plan(self) -> frame.Plan:
+
+class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs, _Found]):
+    declaration = RUNBOOK
+    completed = "All members now run the new version"
+    upgrade: RollingUpgrade | None = None
+
+    def plan(self) -> frame.Plan[_Found]:
         request = _request(self.kube, self.options, make_backup=False)
-        self.target = request.version
         if self.interrupted:
-            self.state = self.interrupted.previous_state
-            self.measures &= FAILED not in self.state
-            return frame.Plan()
+            saved = self.interrupted.previous_state
+            return frame.Plan(found=_Found(target=request.version, state=saved), measures=FAILED not in saved)
         plan, snapshot = _preflight(self.kube, self.resource, request, self.workflow)
         log("plan-made", cluster=self.cluster, plan=plan.steps(), back=plan.way_back())
-        self.state = _lock_state(plan, snapshot)
+        state = _lock_state(plan, snapshot)
         return frame.Plan(
+            found=_Found(target=request.version, state=state),
+            measures=not (plan.refusals or plan.is_done),
             actions=plan.steps(),
             refusals=list(plan.refusals),
             scope=plan.scope(),
             nothing_to_do=plan.describe(dry_run=False) if plan.is_done else "",
-            state=self.state,
+            state=state,
             seconds=2 * 3600,
         )
 
-    def shared_refusals(self) -> list[str]:
-        return []  # `preflight` checks the lock and the Routers, because check-upgrade must report them too.
+    def lock_refusals(self, found: _Found | None = None) -> list[str]:
+        return []  # `preflight` checks the lock, because check-upgrade must report it too.
 
-    def apply(self) -> None:
-        if failure := self.state.get(FAILED):
+    def apply(self, found: _Found) -> None:
+        if failure := found.state.get(FAILED):
             raise StepError(str(failure))  # Continue the rollback.
         options = RestartOptions(
             member_seconds=self.options.member_timeout_seconds,
-            original_identities=self.state.get("servers") or {},
+            original_identities=found.state.get("servers") or {},
             allow_outage=True,  # The preflight has already required `allow-outage` for one or two servers.
         )
         self.upgrade = RollingUpgrade(
@@ -223,15 +232,16 @@ class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs
             cluster=self.cluster,
             credentials=self.credentials,
             workflow=self.workflow,
-            target=self.target,
-            router=None if self.state.get("router") is None else str(self.target),
+            target=found.target,
+            router=None if found.state.get("router") is None else str(found.target),
             options=options,
             on_progress=self.record,
             stop_reason=self.stop_reason,
         )
         self.upgrade.apply()
 
-    def verify(self) -> None:
+    def verify(self, found: _Found) -> None:
+        assert self.upgrade is not None
         self.upgrade.verify()
         resume_updates(self.kube, self.cluster)
 
@@ -241,8 +251,9 @@ class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs
             self.held.keep()
         return outcome
 
-    def outputs(self, summary: str) -> UpgradeClusterOutputs:
-        old, target = str(self.state.get("version")), str(self.target)
+    def outputs(self, summary: str, found: _Found | None) -> UpgradeClusterOutputs:
+        assert found is not None
+        old, target = str(found.state.get("version")), str(found.target)
         versions = []
         with suppress(StepError):  # Still return the other outputs if the versions cannot be read.
             topology = read_cluster(self.kube, self.cluster, self.credentials).topology

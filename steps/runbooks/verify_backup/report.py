@@ -29,13 +29,14 @@ from steps.backups.scratch.records import (
 )
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
-from steps.core.advice import offer, submit
+from steps.core.advice import offer
 from steps.core.declare import artifact, option, parameter, step
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
 from steps.core.report.reading import read_report
 from steps.core.report.verdict import ERRORS, Outcome
+from steps.core.submission import submit
 from steps.runbooks.verify_backup import page
 from steps.runbooks.verify_backup.prepare import RPO_HELP
 from steps.runbooks.verify_backup.verdict import Result, judge

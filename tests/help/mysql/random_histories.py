@@ -11,9 +11,9 @@ from dataclasses import dataclass
 
 import mysql.connector
 
-from steps.backups.binlogs.replay.channel import executed
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.held_gtids import executed
 
 SCHEMAS = ("app", "staging")
 NAMES = ("orders", "users", "items", "web_log", "user_history", "_users_new", "tmp_load")

@@ -1,4 +1,4 @@
-"""Clients that write during a comparison of members, for its tests and its benchmark."""
+"""Clients that write during a comparison of members."""
 
 from __future__ import annotations
 

@@ -6,9 +6,9 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 
-from steps.backups.binlogs.replay.channel import executed
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import query
+from steps.clients.mysql.held_gtids import executed
 from steps.cluster.operator.names import data_claim
 from steps.cluster.operator.resources import server_resources
 from tests.help.local.apiserver import object_of

@@ -9,6 +9,7 @@ import yaml
 
 from steps import api
 from steps.cluster.locks import cluster_lock
+from steps.core import advice
 from tests.help import PROJECT
 from tests.help.waiting import eventually
 from workflows.building.containers import IMAGE
@@ -19,26 +20,35 @@ PAGE = PROJECT / "docs/python-api.md"
 
 
 @pytest.mark.variation
-def test_the_documented_runbook_analyzes_tables_and_releases_the_lock(platform, demo, tmp_path):
+def test_the_documented_runbook_plans_rolls_back_and_gives_advice(platform, demo, tmp_path):
+    def is_read_only():
+        return "READ ONLY=1" in api.query(connection, "SHOW CREATE SCHEMA `custom runbook`")[0][1]
+
     for code, name in re.findall(r"```python\n(# (\S+)\n.*?)```", PAGE.read_text(), re.DOTALL):
-        code = code.replace("registry.example.com/analyze-tables:1", IMAGE).replace("/app/", f"{tmp_path}/")
+        code = code.replace("registry.example.com/freeze-schema:1", IMAGE).replace("/app/", f"{tmp_path}/")
         (tmp_path / name).write_text(code)
-    manifest = subprocess.check_output([sys.executable, "analyze_template.py"], cwd=tmp_path, text=True)
+    manifest = subprocess.check_output([sys.executable, "freeze_template.py"], cwd=tmp_path, text=True)
     platform.kube.create("workflowtemplates", yaml.safe_load(manifest))
     credentials = api.root_credentials(platform.kube, platform.kube.cluster(demo))
     primary = api.read_topology(platform.kube, demo).primary
+    script, target = tmp_path / "freeze_schema.py", {"cluster": demo, "schema": "custom runbook"}
     with api.session(primary.address, primary.port, credentials) as connection:
+        assert "Correct the parameter schema" in platform.run("freeze-schema", **target).outputs["next"]
         api.query(connection, "CREATE SCHEMA `custom runbook`")
         try:
-            api.query(connection, "CREATE TABLE `custom runbook`.t (id INT PRIMARY KEY) STATS_AUTO_RECALC=0")
-            api.query(connection, "INSERT INTO `custom runbook`.t VALUES (1), (2), (3)")
-            run = platform.succeeds("analyze-tables", cluster=demo, schema="custom runbook")
-            statistics = "SELECT n_rows FROM mysql.innodb_table_stats WHERE database_name = 'custom runbook'"
-            assert api.query(connection, statistics) == [(3,)]
+            planned = platform.succeeds("freeze-schema", **target, dry_run=True)
+            assert "1. make custom runbook read-only" in planned.outputs["summary"] and not is_read_only()
+            documented = script.read_text()
+            script.write_text(documented.replace("is_read_only=True", "is_read_only=False"))  # `verify` now fails.
+            assert "is not read-only" in platform.logs(platform.run("freeze-schema", **target)) and not is_read_only()
+            script.write_text(documented)
+            run = platform.succeeds("freeze-schema", **target)
+            assert is_read_only()
         finally:
+            api.query(connection, "ALTER SCHEMA `custom runbook` READ ONLY = 0")
             api.query(connection, "DROP SCHEMA `custom runbook`")
-            platform.kube.delete("workflowtemplates", "analyze-tables")
-    assert run.outputs == {"tables": "1", "next": "[]"}
+            platform.kube.delete("workflowtemplates", "freeze-schema")
+    assert [each.runbook for each in advice.loads(run.outputs["next"])] == ["backup"]
     assert cluster_lock.read(platform.kube.cluster(demo)) is None
 
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 
 import pytest
 
-from steps.cluster.different_rows import ANNOTATION
+from steps.cluster.topology import DIFFERENT_ROWS
 from steps.runbooks.compare_members.step import PROGRESS
 from tests.help.scenarios.platform_run import Platform, wait_for
 from tests.help.scenarios.run_steps import phase, step_of
@@ -57,5 +57,5 @@ def test_killed_and_scheduled_runs_find_the_difference(platform: Platform, demo:
         assert PROGRESS not in platform.kube.cluster(demo).annotations
     finally:
         platform.kube.label("innodbclusters", demo, {"tiphys.dev/compare-members": None})
-        platform.kube.annotate("innodbclusters", demo, {ANNOTATION: None})
+        platform.kube.annotate("innodbclusters", demo, {DIFFERENT_ROWS: None})
         shop.commit(f"DROP SCHEMA {shop.schema}")

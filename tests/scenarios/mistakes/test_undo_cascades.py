@@ -9,9 +9,9 @@ import signal
 
 import pytest
 
-from steps.backups.binlogs.replay.channel import executed
 from steps.backups.scratch.cluster import scratch_name
 from steps.clients.mysql.connection import query
+from steps.clients.mysql.held_gtids import executed
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL
 from tests.help.backups.keys import new_key

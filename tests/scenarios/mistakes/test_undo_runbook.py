@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from steps.backups.binlogs.replay.channel import executed
 from steps.clients.mysql.connection import query
+from steps.clients.mysql.held_gtids import executed
 from steps.cluster.locks import cluster_lock
 from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL

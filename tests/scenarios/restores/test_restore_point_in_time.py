@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from steps.backups.binlogs.replay.channel import executed
 from steps.backups.scratch.cluster import scratch_name
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.held_gtids import executed
 from steps.cluster.credentials import root_credentials
 from steps.cluster.divergence import compare_members
 from steps.cluster.restores.recovery import has_channel

@@ -210,7 +210,7 @@ def test_examples_pass_valid_parameters_to_their_runbook(page: Path) -> None:
     for words in commands(page, "tiphys"):
         if words[0] not in {"submit", "trigger"} or len(words) < 2 or not words[1][0].islower():
             continue
-        if (page.name, words[1]) == ("python-api.md", "analyze-tables"):
+        if (page.name, words[1]) == ("python-api.md", "freeze-schema"):
             continue  # This example runbook is defined only in python-api.md, so it has no manifest.
         manifest = (PROJECT / "manifests" / "base" / "workflows" / f"{words[1]}.yaml").read_text()
         arguments = yaml.load(manifest, yaml.CSafeLoader)["spec"].get("arguments", {})

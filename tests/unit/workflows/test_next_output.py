@@ -5,13 +5,14 @@ import pytest
 from steps.clients.kube.failures import next_of
 from steps.clients.kube.workflows import outputs_of
 from steps.core import advice
+from steps.core.submission import submit
 from steps.orchestration.notify.run import Run
 from steps.orchestration.notify.wording import Wording
 from tests.help.local.engine_simulation import End
 from tests.help.workflows.rendered_templates import manifests, play
 from tiphys.runs.following import summary
 
-PURGE = advice.submit("purge-binlogs", "The volume is full.", cluster="demo")
+PURGE = submit("purge-binlogs", "The volume is full.", cluster="demo")
 
 
 def test_every_runbook_exports_next_and_no_rollback_overwrites_it():
@@ -39,7 +40,7 @@ def test_terminal_and_notification_show_the_command_of_a_refusal():
 
 
 def test_notification_of_findings_has_the_whole_command_for_its_own_cluster():
-    rebuild = advice.submit("rebuild-member", "Long. " * 200, advice.Risk.DATA_LOSS, cluster="dem", member="dem-1")
+    rebuild = submit("rebuild-member", "Long. " * 200, advice.Risk.DATA_LOSS, cluster="dem", member="dem-1")
     run = play("check-cluster", {"check-cluster": End(0, {"next": advice.dumps([PURGE, rebuild])})})
     message = Wording("tiphys", "", "").findings(Run(run.workflow), "dem", [{"check": "divergence", "run": "Long..."}])
     assert message.advice.endswith(f"Risk: data loss. {rebuild.command('tiphys')}")

@@ -157,7 +157,7 @@ spec:
               default: ''
               path: /tmp/outputs/needs-approval
           - name: compared
-            description: The result of the comparison, for the next step.
+            description: The two outputs compared-since and compared-summary as one.
             valueFrom:
               default: ''
               path: /tmp/outputs/compared
@@ -167,6 +167,16 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/summary
+          - name: compared-since
+            description: The cluster's own GTIDs before the comparison, for the next step.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/compared-since
+          - name: compared-summary
+            description: The result of the comparison, for the report.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/compared-summary
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -210,6 +220,8 @@ spec:
           - "--accept={{inputs.parameters.accept}}"
           - "--accept-users={{inputs.parameters.accept-users}}"
           - "--compared={{inputs.parameters.compared}}"
+          - "--compared-since={{inputs.parameters.compared-since}}"
+          - "--compared-summary={{inputs.parameters.compared-summary}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -266,6 +278,8 @@ spec:
           - name: accept
           - name: accept-users
           - name: compared
+          - name: compared-since
+          - name: compared-summary
           - name: s3-prefix
             valueFrom:
               configMapKeyRef:
@@ -494,7 +508,11 @@ spec:
                 - name: accept-users
                   value: '{{workflow.parameters.accept-users}}'
                 - name: compared
-                  value: '{{steps.cut-over-preflight.outputs.parameters.compared}}'
+                  value: ''
+                - name: compared-since
+                  value: '{{steps.cut-over-preflight.outputs.parameters.compared-since}}'
+                - name: compared-summary
+                  value: '{{steps.cut-over-preflight.outputs.parameters.compared-summary}}'
             template: switch-cut-over-run
             when: '{{steps.cut-over-preflight.outputs.parameters.go}} == true'
     - metadata:
@@ -589,9 +607,12 @@ spec:
           - name: dry-run
       outputs:
         parameters:
-          - name: compared
+          - name: compared-since
             valueFrom:
-              parameter: '{{steps.cut-over-preflight.outputs.parameters.compared}}'
+              parameter: '{{steps.cut-over-preflight.outputs.parameters.compared-since}}'
+          - name: compared-summary
+            valueFrom:
+              parameter: '{{steps.cut-over-preflight.outputs.parameters.compared-summary}}'
           - name: go
             valueFrom:
               parameter: '{{steps.cut-over-preflight.outputs.parameters.go}}'
@@ -633,6 +654,8 @@ spec:
           - name: accept
           - name: accept-users
           - name: compared
+          - name: compared-since
+          - name: compared-summary
       retryStrategy:
         backoff:
           duration: "1s"
@@ -655,6 +678,10 @@ spec:
                   value: '{{inputs.parameters.accept-users}}'
                 - name: compared
                   value: '{{inputs.parameters.compared}}'
+                - name: compared-since
+                  value: '{{inputs.parameters.compared-since}}'
+                - name: compared-summary
+                  value: '{{inputs.parameters.compared-summary}}'
             template: cut-over
       synchronization:
         mutexes:

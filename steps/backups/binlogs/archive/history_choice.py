@@ -10,8 +10,9 @@ from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.archive.spans import Span, belongs_to, gtids_of, span_of
 from steps.backups.catalog.listing import Backup
 from steps.clients.mysql.gtid import GtidSet
-from steps.core.advice import manual, submit
+from steps.core.advice import manual
 from steps.core.errors import Refused
+from steps.core.submission import submit
 
 
 class NothingToReplay(Refused):

@@ -15,7 +15,8 @@ from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.binlogs.replay.source_server import SourceServer, serve
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
-from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.clients.mysql.gtid import Gtid
+from steps.clients.mysql.held_gtids import executed
 from steps.cluster.restores.recovery import CHANNEL, OF_CHANNEL, remove_channel
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import progress
@@ -30,10 +31,6 @@ _INTERRUPTED = frozenset({1053, 1205, 1213, 1290, 1317, 3100, 3101})
 """Transient applier errors, caused by a shutdown, a lock or a primary that stepped down."""
 _AFTER_OTHER_WORKER = 3030
 """Error number of an applier worker that stopped only because an earlier transaction failed."""
-
-
-def executed(connection: Connection) -> GtidSet:
-    return GtidSet.parse(query(connection, "SELECT @@global.gtid_executed")[0][0])
 
 
 def check_limits(connection: Connection, plan: RecoveryPlan) -> None:

@@ -18,7 +18,6 @@ from dataclasses import replace
 from functools import partial
 from ipaddress import ip_address
 
-from steps.backups.binlogs.replay.channel import executed
 from steps.backups.loading.cloning import wait_for_members
 from steps.backups.loading.grants import allow_partial_revokes
 from steps.backups.loading.rows import Target
@@ -40,6 +39,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import backoff_reason, name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.held_gtids import executed
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.accounts import operator_login, revoke_foreign_access

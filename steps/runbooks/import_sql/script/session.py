@@ -95,9 +95,10 @@ class ScriptSession:
         text, found = head.text, self._found
         if head.verb == "SET" and ";" not in text.words:
             # The driver decodes all messages and column names as UTF-8.
-            results = ", character_set_results = utf8mb4" * ("TRANSACTION" not in text.words[:3])
             sql = without_server_settings(Text(str(text), text.session), found)
-            return Text(sql and sql + results, text.session).encode()
+            if sql and "TRANSACTION" not in text.words[:3]:
+                sql += ", character_set_results = utf8mb4"
+            return Text(sql, text.session).encode()
         if head.kind == "schema" and head.verb in ("CREATE", "DROP") and name.schema in self._provided:
             self._provided.remove(name.schema)
             options = text.cursor.peek().word not in ("", ";") and name.schema not in self._needs.live_schemas
@@ -116,7 +117,8 @@ class ScriptSession:
                 account = programs.read_definer(cursor)
                 text.replace(text.tokens[at], cursor.peek(-1))
                 kind = KINDS.get(cursor.skip_to(*KINDS), "")
-                cursor.at += 3 * (cursor.peek().word == "IF")
+                if cursor.peek().word == "IF":
+                    cursor.at += len(("IF", "NOT", "EXISTS"))
                 if account in (found.options.accounts or ()):
                     self.definers[key_of(kind, cursor.name())] = "DEFINER=" + "@".join(map(quoted, account))
                 elif account:
@@ -153,12 +155,12 @@ class ScriptSession:
             if not token.word and "NO_AUTO_CREATE_USER" in token.value:
                 text.replace(token, token, text.sql[token.start : token.end].replace("NO_AUTO_CREATE_USER", ""))
                 found.adapt("SQL mode NO_AUTO_CREATE_USER removed")
-        if replaces := text.words[1:3] == ["OR", "REPLACE"] and head.kind not in ("view", ""):
+        has_or_replace = text.words[1:3] == ["OR", "REPLACE"] and head.kind not in ("view", "")
+        if has_or_replace:
             text.replace(text.tokens[1], text.tokens[2])
         # As in a plain dump, a definition replaces an existing object. The first pass has required `replace` for that.
-        if replaces or (
-            head.verb == "CREATE" and not head.conditional and key_of(head.kind, name) in self._needs.copied
-        ):
+        is_plain_create = head.verb == "CREATE" and not head.conditional
+        if has_or_replace or (is_plain_create and key_of(head.kind, name) in self._needs.copied):
             sent = ""
             checks = query(self._connection, "SELECT @@foreign_key_checks")[0][0]
             drop = (
@@ -169,4 +171,6 @@ class ScriptSession:
             with suppress(NotPlain):
                 tables.adapt_create(text, found)
         tables.adapt_collations(text, found)
-        return None if str(text) == sent else self._prepared(head, name) if head.verb == "SET" else text.encode()
+        if str(text) == sent:
+            return None
+        return self._prepared(head, name) if head.verb == "SET" else text.encode()

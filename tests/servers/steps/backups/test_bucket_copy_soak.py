@@ -10,7 +10,6 @@ from contextlib import contextmanager, suppress
 import pytest
 
 from steps.backups.binlogs.archive.documents import Piece, decode
-from steps.backups.binlogs.replay.channel import executed
 from steps.backups.catalog.listing import find_backup
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.loading.load import restore_from
@@ -19,6 +18,7 @@ from steps.backups.recovery import target as recovery_target
 from steps.backups.recovery.run import recover
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3.bucket import ObjectNotFound
 from steps.core.errors import StepError
 from tests.help.backups.binlogs import plain_session, sql

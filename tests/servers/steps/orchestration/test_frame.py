@@ -62,19 +62,20 @@ class Paint(Change):
     def plan(self):
         color = color_of(self.kube)
         return Plan(
+            found="blue",
             actions=[f"replace {color} with blue"],
             nothing_to_do="The cluster is blue." if color == "blue" else "",
             state={"color": color},
         )
 
-    def apply(self):
-        set_color(self.kube, "blue")
+    def apply(self, found):
+        set_color(self.kube, found)
         fail_in("apply")
 
-    def verify(self):
+    def verify(self, found):
         fail_in("verify")
 
-    def outputs(self, summary):
+    def outputs(self, summary, found):
         return PaintOutputs(summary or f"The cluster is {color_of(self.kube)}.")
 
 

@@ -8,7 +8,8 @@ import pytest
 from steps.cluster.locks import cluster_lock
 from steps.cluster.policy.auto_repair import MAX_STORAGE, RUNBOOKS
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
-from steps.core.advice import Risk, manual, submit, take_offered
+from steps.core.advice import Risk, manual, take_offered
+from steps.core.submission import submit
 from steps.orchestration.auto_repair.start import start_after_check
 from steps.orchestration.manifest import arguments_of, run_manifest, template_of
 from steps.orchestration.records import RECORDS

@@ -8,8 +8,8 @@ from unittest.mock import Mock
 import pytest
 from rich.cells import cell_len
 
-from steps.backups.binlogs.replay.channel import executed
 from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.held_gtids import executed
 from steps.cluster.join_guard import STATEMENT
 from tests.help.backups.binlogs import Archived, plain_session, purge, sql
 from tests.help.cluster.group_cluster import make_cluster

@@ -3,6 +3,7 @@
 import pytest
 import yaml
 
+from steps.cluster.health.declared import _judge_mistake
 from steps.cluster.policy.declared import Declarations
 from steps.cluster.policy.own_keys import find_mistakes
 from steps.cluster.policy.production import is_production, is_protected
@@ -98,6 +99,12 @@ def test_mistaken_key_that_declines_protection_changes_nothing(key):
 def test_valid_and_foreign_keys_are_no_mistakes(key):
     assert not list(find_mistakes(cluster(key)))
     assert effective(key) == cluster(key).labels
+
+
+def test_correction_of_a_mistake_keeps_its_careful_reading():
+    stored = cluster("label enviroment=production", "label environment=test", "label binlog=on", "label binlogs=off")
+    kept, overruled = (_judge_mistake(stored, each).run for each in find_mistakes(stored))
+    assert "tiphys.dev/environment=production" in overruled and "binlogs=on" not in kept
 
 
 def test_state_that_tiphys_records_on_a_cluster_is_no_mistake():

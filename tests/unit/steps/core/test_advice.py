@@ -8,9 +8,10 @@ import pytest
 from click.testing import CliRunner
 
 from steps.core import advice
-from steps.core.advice import Risk, manual, submit
+from steps.core.advice import Risk, manual
 from steps.core.declare import parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, TimedOut
+from steps.core.submission import submit
 
 BACKUP = submit("backup", "Save it.", cluster="db", server="db-1", allow_diverged=True)
 REBUILD = submit("rebuild-member", "Its rows are lost.", Risk.DATA_LOSS, cluster="db", member="db-1", accept=None)

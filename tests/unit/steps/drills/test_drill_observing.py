@@ -24,7 +24,6 @@ from steps.drills.workload.http_summary import summarize
 from steps.drills.workload.measure import MeasuredImpact, WorkloadMeasurement, endpoint_to_watch
 from steps.drills.workload.verification import LostWrite, Verification
 from steps.runbooks.switch_primary import step as switch_primary
-from steps.runbooks.switch_primary.plan import Choice
 
 
 def impact(**verified: Any) -> MeasuredImpact:
@@ -112,5 +111,5 @@ def test_summary_counts_only_routers_that_were_checked(
     kube = cast(Kube, SimpleNamespace(routers=lambda cluster: [pod]))
     monkeypatch.setattr("steps.orchestration.frame.change.stop_on_sigterm", lambda: str)
     run = switch_primary.SwitchPrimary(switch_primary.SwitchPrimaryOptions(namespace="x", cluster="demo", workflow="r"))
-    run.kube, run.credentials, run.choice = kube, Credentials("root", "x"), Choice(old, new, "")
-    assert message in switch_primary.describe_routers(run._wait_for_routers())
+    run.kube, run.credentials = kube, Credentials("root", "x")
+    assert message in switch_primary.describe_routers(run._wait_for_routers(new))

@@ -14,5 +14,6 @@ def test_full_volume_does_not_hide_another_members_disk():
 
 
 def test_kubectl_command_of_a_finding_gets_the_namespace_once():
-    finding = unknown("disruption budget", "forbidden", "kubectl get pdb").in_namespace("shop").in_namespace("shop")
+    finding = unknown("disruption budget", "forbidden", "kubectl get pdb", needs_namespace=True)
+    finding = finding.in_namespace("shop").in_namespace("shop")
     assert finding.run == "kubectl get pdb -n shop"

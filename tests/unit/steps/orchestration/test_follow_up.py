@@ -7,7 +7,8 @@ import pytest
 from steps.cluster import client
 from steps.cluster.policy.protection import ASKS
 from steps.cluster.resource import Cluster
-from steps.core.advice import dumps, loads, submit
+from steps.core.advice import dumps, loads
+from steps.core.submission import submit
 from steps.orchestration.diagnosis import diagnose
 from steps.orchestration.diagnosis.causes import then_check, wait_then_check
 from steps.orchestration.diagnosis.follow_up import follow_up

@@ -5,11 +5,11 @@ from contextlib import ExitStack
 
 import pytest
 
-from steps.backups.migration.ending import maintain, settle
 from steps.clients.mysql.connection import Credentials, query, session
 from steps.cluster.locks import cluster_lock
 from steps.core import advice
 from steps.core.errors import Refused, StepError, Temporary
+from steps.migration.ending import maintain, settle
 from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.cut_over import comparison, step
 from steps.runbooks.reap.step import reap
@@ -20,7 +20,7 @@ from tests.help.runbooks.moves import can_write, compare, follow, interrupted, k
 from tests.help.suite.selection import soak_but
 from tests.help.waiting import eventually
 
-STEP, ENDING = "steps.runbooks.cut_over.step", "steps.backups.migration.ending"
+STEP, ENDING = "steps.runbooks.cut_over.step", "steps.migration.ending"
 BEFORE = [f"{STEP}.copy_accounts", f"{ENDING}.update", f"{STEP}.freeze", f"{STEP}._raise_counters"]
 AFTER = [f"{STEP}.CutOver._close_source", *(f"{ENDING}.{name}" for name in ("alter_event", "set_locked"))]
 AFTER += [f"{STEP}.open_cluster"]

@@ -10,8 +10,6 @@ import pytest
 
 from steps.backups.dumping import dump
 from steps.backups.dumping.watchdog import SnapshotLost
-from steps.backups.migration.ending import maintain
-from steps.backups.migration.source import Schemas, SourceServer
 from steps.clients.mysql import driver
 from steps.clients.mysql.connection import Credentials, query, session
 from steps.cluster.client import Kube
@@ -20,6 +18,8 @@ from steps.cluster.migration.status import FOR_CHANNEL
 from steps.core import advice
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.registry import steps_of
+from steps.migration.ending import maintain
+from steps.migration.source import Schemas, SourceServer
 from steps.runbooks.migrate_in import preflight, step
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.moving_shop import open_shop, repeating, restart, source_server, sql
@@ -32,9 +32,9 @@ PHASES = [
     "steps.backups.scratch.dump.write_dump",
     "steps.backups.loading.tables.load_rows",
     "steps.runbooks.migrate_in.copy.on_primary",
-    "steps.backups.migration.accounts._run",
-    "steps.backups.migration.channel.Channel.prove_position",
-    "steps.backups.migration.channel.Channel.create",
+    "steps.migration.accounts._run",
+    "steps.migration.channel.Channel.prove_position",
+    "steps.migration.channel.Channel.create",
 ]
 
 

@@ -5,9 +5,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from steps.backups.migration.ending import maintain
 from steps.clients.mysql.connection import Credentials
 from steps.core.errors import Refused
+from steps.migration.ending import maintain
 from steps.runbooks.repair_cluster.step import repair_cluster
 from tests.help.mysql.moving_shop import MOVER, heartbeat, imitate_rds, open_shop, repeating, restart, sql
 from tests.help.runbooks.moves import both_sides, call, can_write, compare, follow, migrate, switch

@@ -2,7 +2,6 @@
 
 import pytest
 
-from steps.backups.binlogs.replay.channel import executed
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.server_schema import Selection
@@ -11,6 +10,7 @@ from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.backups.loading.strict_mode import may_have_lenient_table
 from steps.backups.scratch.records import VerificationRequest, now
+from steps.clients.mysql.held_gtids import executed
 from steps.core.errors import Refused
 from steps.runbooks.backup.step import back_up
 from steps.runbooks.restore.dry_run import plan_load

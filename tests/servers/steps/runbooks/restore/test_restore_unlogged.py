@@ -7,12 +7,12 @@ import itertools
 
 import pytest
 
-from steps.backups.binlogs.replay.channel import executed
 from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading import unlogged
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session
+from steps.clients.mysql.held_gtids import executed
 from tests.help.backups.sample_dump import SAMPLE_DUMP, assert_restored
 from tests.help.killing import Killed
 from tests.help.local.platform import own_subnet

@@ -19,7 +19,6 @@ from steps.backups.dump_format.ddl_reader import blank_quoted, statements
 from steps.backups.dump_format.source_settings import read_settings
 from steps.backups.loading.grants import allow_partial_revokes, split_grant
 from steps.backups.loading.rows import Target
-from steps.backups.migration.source import Schemas
 from steps.clients.mysql.connection import Connection, query, refuses_statement
 from steps.cluster.client import Kube
 from steps.cluster.migration.record import Move, update
@@ -27,6 +26,7 @@ from steps.cluster.operator.accounts import drop_statement, is_internal
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.report.text import join_names
+from steps.migration.source import Schemas
 
 Account = tuple[str, str]
 

@@ -16,23 +16,24 @@ from fnmatch import fnmatchcase
 
 import mysql.connector
 
-from steps.backups.binlogs.replay.channel import CONNECT_SECONDS, STATEMENT_SECONDS, executed
+from steps.backups.binlogs.replay.channel import CONNECT_SECONDS, STATEMENT_SECONDS
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
 from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target
-from steps.backups.migration.source import Schemas, SourceServer, read_position
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.held_gtids import executed
 from steps.cluster.client import Kube
 from steps.cluster.locks.cluster_lock import now
 from steps.cluster.migration.record import Move, update
 from steps.cluster.migration.status import CHANNEL, FOR_CHANNEL, Position, Status, read_status
 from steps.cluster.restores.recovery import remove_channel
-from steps.core.advice import submit
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.polling import poll
+from steps.core.submission import submit
+from steps.migration.source import Schemas, SourceServer, read_position
 
 CAUGHT_UP_SECONDS = 1.5
 CATCH_UP_SECONDS = 86400

@@ -8,11 +8,11 @@ from dataclasses import dataclass
 import mysql.connector
 from mysql.connector import errorcode
 
-from steps.backups.migration.accounts import unmanaged_users, with_grantees
-from steps.backups.migration.source import is_replica, read_privileges
 from steps.clients.mysql.connection import Connection, query
 from steps.core.polling import poll
 from steps.core.report.text import counted, join_names
+from steps.migration.accounts import unmanaged_users, with_grantees
+from steps.migration.source import is_replica, read_privileges
 
 PASSING_SECONDS = 2
 """A session or a prepared transaction counts only if it lasts this long. Many end by themselves at once."""

@@ -12,9 +12,6 @@ from steps.backups.loading.disabled_events import alter_event, read_events
 from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
 from steps.backups.loading.stranded_servers import release_servers
-from steps.backups.migration.accounts import pairs, set_locked
-from steps.backups.migration.channel import exclusive, open_channel
-from steps.backups.migration.source import SourceServer
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
@@ -25,6 +22,9 @@ from steps.cluster.restores.recovery import remove_channel
 from steps.cluster.topology import Topology, read_topology, server_addresses
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
+from steps.migration.accounts import pairs, set_locked
+from steps.migration.channel import exclusive, open_channel
+from steps.migration.source import SourceServer
 
 FREEZE_SECONDS = 3
 """Timeout for the source's running statements. New writes wait during this time."""
