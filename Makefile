@@ -98,8 +98,24 @@ render: setup ## Write manifests/ and charts/ from workflows/, eventsources/ and
 docs: setup ## Build the manual in build/site, and fail on a broken link or anchor
 	@mkdocs build
 
-bench: setup ## Run the benchmarks (needs tiphys up and a cluster named demo)
-	@for file in bench/*.py; do python $$file || exit 1; done
+bench: setup ## Run each benchmark that starts its own servers, at a small size
+	python bench/backup.py --rows 50000 --rounds 1
+	python bench/restore.py --rows 20000 --rounds 1
+	python bench/new_cluster.py --rows 20000
+	python bench/import_sql.py --megabytes 5 --members 1
+	python bench/exact_copies.py json --rows 20000 --rounds 1
+	python bench/exact_copies.py indexes --megabytes 10
+	python bench/many_tables.py --tables 30,100
+	python bench/physical.py --megabytes 10
+	python bench/binlog_replay.py --transactions 500
+	python bench/binlog_pieces.py --pieces 200 --no-unbundled
+	python bench/binlog_prune.py --removed 200
+	python bench/binlog_archive.py --transactions 1000 --rounds 1
+	python bench/recent_commits.py --megabytes 20
+	python bench/undo.py --rows 2000 --transactions 100
+	TIPHYS_MYSQL=8.4 python bench/undo_cascade.py --customers 200
+	python bench/migrate_in.py 5
+	python bench/clusters.py --rounds 1 --no-baseline
 
 # The tests get SIGTERM first, so that fixtures can stop their processes.
 ci: lint docs ## Run the linters, make docs, the manifest check, make test and its part for MySQL 8.4, as CI does

@@ -1,9 +1,8 @@
-"""Compares the cost of exact JSON, and of the indexes of a large table, with that of an earlier revision.
+"""Measures the cost of JSON documents in a dump, and of loading a large table with and without deferring its indexes.
 
-Each side runs in its own process, against one server and one S3 server. The sides take turns, and each reports its
-fastest round.
+Each dump and load runs in its own process, against one server and one S3 server.
 
-Usage: ``python bench/exact_copies.py json --old REVISION`` or ``... indexes --old REVISION``. Prints one JSON line.
+Usage: ``python bench/exact_copies.py json`` or ``... indexes``. Prints one JSON line.
 """
 
 from __future__ import annotations
@@ -28,9 +27,9 @@ from tests.help.mysql.group import MEMBER, ROOT, mysql_group
 PROGRAM = """
 import json, re, sys, time
 from pathlib import Path
-from steps.backups.dumps.layout import backup_prefix
-from steps.backups.dumps.server_schema import Selection
-from steps.backups.dumps.source import S3Source
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.s3.bucket import Bucket
@@ -50,7 +49,7 @@ else:
 seconds, peak = time.monotonic() - started, re.search("VmHWM:(.*)kB", Path("/proc/self/status").read_text())[1]
 print(json.dumps({"name": name, "seconds": round(seconds, 2), "peak_mib": int(peak) // 1024}))
 """
-"""One dump or load. A load uses only the names of 078135d, which later releases still accept."""
+"""One dump or load."""
 
 _OBJECT = "'id', i, 'name', LEFT(SHA2(i, 256), 32), 'tags', JSON_ARRAY('a', 'bb'), 'active', TRUE, 'city', 'Lisbon'"
 COLUMNS = {
@@ -75,29 +74,26 @@ def fill(definition: str, values: str, rows: int) -> None:
     execute(f"SET sql_log_bin = 0, cte_max_recursion_depth = {BATCH_ROWS}", *inserts, "ANALYZE TABLE b.t")
 
 
-class Sides:
-    def __init__(self, old: Path, environment: dict[str, str]) -> None:
-        self._folders, self._environment = {"old": old, "new": PROJECT}, environment
-
-    def run(self, side: str, action: str, name: str = "", room: str = "") -> dict:
-        if action == "load":
-            execute("DROP SCHEMA IF EXISTS b", "FLUSH BINARY LOGS", "DO SLEEP(1)", "PURGE BINARY LOGS BEFORE NOW()")
-        command = [sys.executable, "-c", PROGRAM, action, MEMBER, name, room, ROOT.user, ROOT.password]
-        done = subprocess.run(command, cwd=self._folders[side], env=self._environment, capture_output=True, text=True)
-        if done.returncode:
-            raise click.ClickException(done.stderr[-2000:])
-        return json.loads(done.stdout.splitlines()[-1])
+def run(environment: dict[str, str], action: str, name: str = "", room: str = "") -> dict:
+    if action == "load":
+        execute("DROP SCHEMA IF EXISTS b", "FLUSH BINARY LOGS", "DO SLEEP(1)", "PURGE BINARY LOGS BEFORE NOW()")
+    command = [sys.executable, "-c", PROGRAM, action, MEMBER, name, room, ROOT.user, ROOT.password]
+    done = subprocess.run(command, cwd=PROJECT, env=environment, capture_output=True, text=True)
+    if done.returncode:
+        raise click.ClickException(done.stderr[-2000:])
+    return json.loads(done.stdout.splitlines()[-1])
 
 
 @contextmanager
-def both_sides(revision: str) -> Iterator[Sides]:
-    with tempfile.TemporaryDirectory(prefix="tiphys-bench-") as name:
-        (old := (folder := Path(name)) / "old").mkdir()
-        archive = subprocess.run(["git", "archive", revision], cwd=PROJECT, capture_output=True, check=True).stdout
-        subprocess.run(["tar", "x"], cwd=old, input=archive, check=True)
-        with mysql_group(folder, [MEMBER]), s3_server(folder) as bucket:
-            execute("SET GLOBAL innodb_buffer_pool_size = 512 * 1024 * 1024")
-            yield Sides(old, s3_environment(bucket.client.meta.endpoint_url))
+def servers() -> Iterator[dict[str, str]]:
+    """Start MySQL and S3, and yield the environment of a step."""
+    with (
+        tempfile.TemporaryDirectory(prefix="tiphys-bench-") as name,
+        mysql_group(Path(name), [MEMBER]),
+        s3_server(Path(name)) as bucket,
+    ):
+        execute("SET GLOBAL innodb_buffer_pool_size = 512 * 1024 * 1024")
+        yield s3_environment(bucket.client.meta.endpoint_url)
 
 
 @click.group()
@@ -106,41 +102,33 @@ def main() -> None:
 
 
 @main.command("json")
-@click.option("--old", required=True, help="The Git revision to compare with.")
 @click.option("--rows", default=400_000)
-@click.option("--rounds", default=3, help="Number of dumps by each side.")
-def documents(old: str, rows: int, rounds: int) -> None:
+@click.option("--rounds", default=3, help="Number of dumps of each table. The fastest counts.")
+def documents(rows: int, rounds: int) -> None:
     """Dump a table without JSON, one with ordinary documents, and one with typed documents, which is also loaded."""
-    figures = {}
-    with both_sides(old) as sides:
+    dumps = {}
+    with servers() as environment:
         for case, (kind, value) in COLUMNS.items():
             fill(f"id INT PRIMARY KEY, doc {kind}", value, rows)
-            runs = [{side: sides.run(side, "dump") for side in ("old", "new")} for _ in range(rounds)]
-            dumps = {side: min((run[side] for run in runs), key=lambda each: each["seconds"]) for side in runs[0]}
-            loads = {side: sides.run(side, "load", dumps[side]["name"]) for side in dumps if case == "typed"}
-            total = {side: sum(each[side]["seconds"] for each in (dumps, loads) if each) for side in dumps}
-            figures[case] = {"dump": dumps, "load": loads, "ratio": round(total["new"] / total["old"], 2)}
-    print(json.dumps({"bench": "json", "rows": rows, **figures}))
+            dumps[case] = min((run(environment, "dump") for _ in range(rounds)), key=lambda each: each["seconds"])
+        load = run(environment, "load", dumps["typed"]["name"])
+    ratios = {case: round(each["seconds"] / dumps["no JSON"]["seconds"], 2) for case, each in dumps.items()}
+    print(json.dumps({"bench": "json", "rows": rows, "dump": dumps, "typed load": load, "ratio": ratios}))
 
 
 @main.command()
-@click.option("--old", required=True, help="The Git revision to compare with.")
 @click.option("--megabytes", default=2150, help="Size of the table's rows in the dump.")
-def indexes(old: str, megabytes: int) -> None:
+def indexes(megabytes: int) -> None:
     """Load a table with three secondary indexes, with and without room for sorting them."""
     columns = "id INT PRIMARY KEY, a INT UNSIGNED, b BIGINT, c CHAR(32), note VARCHAR(500)"
-    with both_sides(old) as sides:
+    with servers() as environment:
         values = "CRC32(i), CRC32(-i), LEFT(SHA2(i, 256), 32), REPEAT(SHA2(i, 224), 8)"
         fill(columns, values, megabytes * 1_000_000 // 510)
         execute("ALTER TABLE b.t ADD KEY (a), ADD KEY (b), ADD KEY (c)")
-        name = sides.run("new", "dump")["name"]
-        loads = {
-            "old": sides.run("old", "load", name),
-            "room": sides.run("new", "load", name, room=str(2**40)),
-            "no room": sides.run("new", "load", name),
-        }
-    ratios = {side: round(each["seconds"] / loads["old"]["seconds"], 2) for side, each in loads.items()}
-    print(json.dumps({"bench": "indexes", "megabytes": megabytes, **loads, "ratio": ratios}))
+        name = run(environment, "dump")["name"]
+        loads = {"room": run(environment, "load", name, room=str(2**40)), "no room": run(environment, "load", name)}
+    ratio = round(loads["no room"]["seconds"] / loads["room"]["seconds"], 2)
+    print(json.dumps({"bench": "indexes", "megabytes": megabytes, **loads, "ratio": ratio}))
 
 
 if __name__ == "__main__":

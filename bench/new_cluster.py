@@ -24,9 +24,9 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from backup_parts.other_tools import SCHEMA, TOOLS, Tool
 
-from steps.backups.binlogs.replay.channel import executed
 from steps.backups.loading.primary import wait_for_primary
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.held_gtids import executed
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.old_volumes import claim_of
 from steps.cluster.replication_wait import wait_until_applied

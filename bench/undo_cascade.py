@@ -20,8 +20,8 @@ import click
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from steps.backups.binlogs.replay.channel import executed
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.held_gtids import executed
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from tests.help.scenarios.platform_run import Platform, start, stop, wait_for
 from tests.help.scenarios.run_steps import phase
