@@ -12,7 +12,7 @@ import pytest
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster import client
-from steps.cluster.topology import read_topology
+from steps.cluster.topology import DIFFERENT_ROWS, read_topology
 from steps.core.errors import BadParameters, FoundCritical, FoundWarning
 from steps.runbooks.compare_members import compare, step, tables, views
 from steps.runbooks.compare_members.applier_hold import applier_hold
@@ -130,10 +130,10 @@ def test_rebuild_is_advised_unless_the_majority_would_lose_rows(group, compared,
         compared()
     assert [each.runbook for each in raised.value.advice] == runbooks
     compared(include="c.other")
-    assert step.ANNOTATION in kube.cluster("demo").annotations
+    assert DIFFERENT_ROWS in kube.cluster("demo").annotations
     commit(group, "DROP TABLE c.t")
     compared()
-    assert step.ANNOTATION not in kube.cluster("demo").annotations
+    assert DIFFERENT_ROWS not in kube.cluster("demo").annotations
 
 
 @pytest.mark.variation

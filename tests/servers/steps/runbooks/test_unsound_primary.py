@@ -8,14 +8,13 @@ from contextlib import contextmanager
 import pytest
 
 from steps.clients.mysql.connection import query, session
-from steps.cluster import different_rows
 from steps.cluster.group_mode.switch import to_single
 from steps.cluster.health import read_facts
 from steps.cluster.locks.hold import hold_lock
 from steps.cluster.restarts import restart
 from steps.cluster.restarts.restart_plan import SPARED, RestartOptions
 from steps.cluster.restarts.soundness import warn_of_unsound_members
-from steps.cluster.topology import read_topology
+from steps.cluster.topology import DIFFERENT_ROWS, read_topology
 from steps.core import advice
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.drills.faults.fault import FaultContext
@@ -179,9 +178,9 @@ def test_shifted_member_is_not_chosen_in_any_stage_of_the_shift(kube, group):
 
 
 def test_member_with_different_rows_is_not_promoted(kube, group, request):
-    request.addfinalizer(lambda: kube.annotate("innodbclusters", "demo", {different_rows.ANNOTATION: None}))
+    request.addfinalizer(lambda: kube.annotate("innodbclusters", "demo", {DIFFERENT_ROWS: None}))
     servers = {member.id: member.pod == "demo-1" for member in read_topology(kube, "demo").members}
-    kube.annotate("innodbclusters", "demo", {different_rows.ANNOTATION: json.dumps({"servers": servers})})
+    kube.annotate("innodbclusters", "demo", {DIFFERENT_ROWS: json.dumps({"servers": servers})})
     with pytest.raises(Refused, match="demo-1 has rows that differ"):
         switch("demo-1", dry_run=True)
 
