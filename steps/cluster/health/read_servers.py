@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.cluster.config.native_password import native_password_setting
 from steps.cluster.health.prepared_xa import read_long_prepared
 from steps.cluster.health.servers import Server
 from steps.cluster.restores.recovery import LOCK, has_channel, read_recovery
@@ -50,6 +51,7 @@ def read_server(connection: Connection, pod: str) -> Server:
     clock, error = min((_clock(connection) for _ in range(CLOCK_TRIES)), key=lambda pair: pair[1])
     status = dict(query(connection, "SHOW STATUS WHERE variable_name IN ('Ssl_server_not_after', 'Threads_connected')"))
     settings = {str(name): str(value) for name, value in query(connection, SETTINGS_SQL)}
+    settings |= native_password_setting(connection)
     recovery = read_recovery(connection)
     return Server(
         pod=pod,

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 import mysql.connector
 
 from steps.clients.mysql.connection import Connection, query, quoted
+from steps.cluster.config.native_password import NATIVE_PASSWORD, native_password_setting
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.runbooks.set_config.settings import Setting
@@ -190,6 +191,8 @@ def differences(before: Sequence[SavedVariable], after: Sequence[SavedVariable])
 
 def now(connection: Connection, name: str) -> str:
     """Return the global value of a variable. Raise StepError if the server has no such variable."""
+    if name == NATIVE_PASSWORD and (option := native_password_setting(connection)):
+        return option[name]
     rows = query(connection, VALUE_SQL, [name])
     if not rows:
         raise StepError(f"this server has no variable {name}")

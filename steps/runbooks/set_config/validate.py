@@ -18,6 +18,8 @@ import mysql.connector
 
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.option_file import rounded
+from steps.cluster.config.native_password import NATIVE_PASSWORD, native_password_setting
+from steps.core.report.text import join_names
 from steps.runbooks.set_config.settings import Setting
 
 UNKNOWN_VARIABLE, READ_ONLY, NOT_GLOBAL, WRONG_VALUE = 1193, 1238, 1228, 1231
@@ -107,6 +109,8 @@ def sources_of(connection: Connection, settings: Sequence[Setting]) -> dict[str,
 
 
 def _check(connection: Connection, setting: Setting) -> Answer:
+    if setting.name == NATIVE_PASSWORD and (option := native_password_setting(connection)):
+        return Answer(setting.name, now=option[setting.name], refused=_native_password_refusal(connection, setting))
     rows = query(connection, VALUE_SQL, [setting.name])
     if not rows:
         return Answer(
@@ -130,6 +134,17 @@ def _check(connection: Connection, setting: Setting) -> Answer:
         now=now,
         refused=refused or (_not_in_a_session(connection, setting) if dynamic else ""),
     )
+
+
+def _native_password_refusal(connection: Connection, setting: Setting) -> str:
+    value = str(setting.value).upper()
+    if value in ("ON", "1"):
+        return ""
+    if value not in ("OFF", "0"):
+        return f"{setting.name}={setting.written}: expected ON or OFF"
+    rows = query(connection, "SELECT CONCAT(user, '@', host) FROM mysql.user WHERE plugin = %s", [NATIVE_PASSWORD])
+    accounts = join_names([str(name) for (name,) in rows])
+    return f"{setting.name}=OFF would lock out {accounts}; change their plugin first" if rows else ""
 
 
 def _refusal(connection: Connection, setting: Setting) -> mysql.connector.Error | None:
