@@ -40,6 +40,9 @@ _WAITING = (
     "SELECT processlist_id FROM performance_schema.threads"
     " WHERE processlist_state RLIKE '^Waiting for .*(lock|flush)$' AND processlist_id IS NOT NULL"
 )
+_WAITING_IN_PROCESS_LIST = (
+    "SELECT id FROM information_schema.processlist WHERE state RLIKE '^Waiting for .*(metadata lock|flush)$'"
+)
 
 
 class SnapshotLost(Temporary):
@@ -56,6 +59,10 @@ class Waiter(NamedTuple):
 
 def read_waiters(connection: Connection, holders: Collection[int]) -> list[Waiter]:
     """Return the other sessions that wait for an object on which the sessions `holders` have a lock."""
+    if not query(connection, "SELECT @@performance_schema")[0][0]:
+        # The process list does not say for whose lock a session waits, so assume the worst.
+        waiting = {int(row[0]) for row in query(connection, _WAITING_IN_PROCESS_LIST)} - set(holders)
+        return [Waiter(is_applier=False, is_maintenance=False, is_exclusive=True)] * len(waiting)
     waiting = {int(row[0]) for row in query(connection, _WAITING)} - set(holders)
     if not waiting or not holders:
         return []
