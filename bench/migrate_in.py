@@ -2,7 +2,7 @@
 
 Usage: ``python bench/migrate_in.py [MEGABYTES ...]``. Prints one JSON line for each size.
 Both copies end when all three members have applied all rows. The step runs in its own process, and its time includes
-the start of Python, the preflight, the accounts and the channel.
+the start of Python, the preflight, the accounts and the channel, but no rehearsal.
 """
 
 from __future__ import annotations
@@ -32,7 +32,8 @@ import re
 from pathlib import Path
 from steps.runbooks.migrate_in.step import migrate_in
 
-migrate_in("--namespace=tiphys --cluster=demo --workflow=bench --source=old".split(), standalone_mode=False)
+arguments = "--namespace=tiphys --cluster=demo --workflow=bench --source=old --rehearse=false"
+migrate_in(arguments.split(), standalone_mode=False)
 print(re.search("VmHWM:(.*)kB", Path("/proc/self/status").read_text())[1])
 """
 

@@ -10,7 +10,8 @@ from workflows.building.sizes import MOVING
 DESCRIPTION = """\
 Copies the schemas and accounts of a running MySQL server into an empty cluster, without changing the source or stopping
 its writers. The cluster then replicates from it until `cut-over`, with the accounts locked and the events disabled. Run
-it again to continue after an interruption or a failover. `dry-run` lists every obstacle.
+it again to continue after an interruption or a failover. Before it copies a row, it tries all definitions and
+accounts on a scratch server.
 """
 
 

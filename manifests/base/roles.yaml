@@ -275,6 +275,10 @@ rules:
   - apiGroups: [""]
     resources: ["secrets"]
     verbs: ["get", "create", "patch", "delete"]
+  # migrate-in stores the source's CA on the primary, and loads run df before they sort large indexes.
+  - apiGroups: [""]
+    resources: ["pods/exec"]
+    verbs: ["get", "create"]
   # Patch annotates a scratch server that restarted during the replay, so that the operator retries.
   - apiGroups: [""]
     resources: ["pods"]

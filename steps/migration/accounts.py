@@ -7,7 +7,8 @@ because they could unlock an account or change one of the cluster's own.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import NamedTuple
@@ -21,11 +22,13 @@ from steps.backups.loading.grants import allow_partial_revokes, split_grant
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query, refuses_statement
 from steps.cluster.client import Kube
+from steps.cluster.config.native_password import NATIVE_PASSWORD
 from steps.cluster.migration.record import Move, update
 from steps.cluster.operator.accounts import drop_statement, is_internal
-from steps.core.errors import StepError
+from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.report.text import join_names
+from steps.migration.obstacle import Obstacle
 from steps.migration.source import Schemas
 
 Account = tuple[str, str]
@@ -70,12 +73,16 @@ class Accounts:
         wanted: For each account, its CREATE USER statement followed by its grants. They contain password hashes.
         unlock: The accounts that applications can use after the move.
         notes: The accounts that are not copied as they are, by a description of what happens instead.
+        origins: The source's name of each account that gets another host.
+        lacking_plugins: The authentication plugins that the cluster lacks.
     """
 
     wanted: dict[Account, list[str]] = field(default_factory=dict, repr=False)
     unlock: list[Account] = field(default_factory=list)
     notes: dict[str, list[str]] = field(default_factory=dict)
     obstacles: list[str] = field(default_factory=list)
+    origins: dict[Account, Account] = field(default_factory=dict)
+    lacking_plugins: set[str] = field(default_factory=set)
 
     def note(self, text: str, account: Account) -> None:
         self.notes.setdefault(text, []).append("@".join(account))
@@ -127,10 +134,49 @@ def choose_accounts(source: Connection, target: Connection, move: Move) -> Accou
             result.obstacles += _hiding_obstacles(account, root)
         elif obstacle := _password_obstacle(account, user, has_plugin=has_plugin):
             result.obstacles.append(obstacle)
+            if not has_plugin:
+                result.lacking_plugins.add(user.plugin)
         elif user.is_open:
             result.unlock.append(account)
         result.wanted[account] = [create, *(_for_target(each, settings.privileges, result, account) for each in grants)]
+    if move.host_map:
+        _map_hosts(result, move, taken={*users, *own}, referenced=_referenced_accounts(source, move))
     return result
+
+
+def _map_hosts(result: Accounts, move: Move, taken: set[Account], referenced: set[str]) -> None:
+    """Give accounts their new hosts. One that objects or grants refer to also keeps its old name, and stays locked.
+
+    The definitions then stay equal to the source's, including those that are replicated during the move.
+    """
+    for old in [account for account in result.unlock if account in result.wanted]:
+        name = "@".join(old)
+        new = (old[0], move.host_map.get(name) or move.host_map.get(old[1], old[1]))
+        if new == old:
+            continue
+        if new in taken or new in result.origins:
+            seen = f"map-hosts would rename {name} to {'@'.join(new)}, which is taken"
+            result.obstacles.append(Obstacle.of(seen, "map single accounts instead, as in app@localhost=%"))
+            continue
+        create, *grants = result.wanted.pop(old)
+        old_sql, new_sql = ddl_writer.sql_account(old), ddl_writer.sql_account(new)
+        # The grantee is the last account in a grant.
+        renamed_grants = [new_sql.join(each.rsplit(old_sql, 1)) for each in grants]
+        result.wanted[new] = [create.replace(old_sql, new_sql, 1), *renamed_grants]
+        result.unlock[result.unlock.index(old)] = new
+        result.origins[new] = old
+        result.note(f"Accounts that get the host {new[1]}", old)
+        if name in referenced:
+            result.wanted[old] = [f"CREATE USER {old_sql} {_RANDOM}", *grants]
+            result.note("Definers and roles that also keep their old host, locked and with the same privileges", old)
+
+
+def _referenced_accounts(source: Connection, move: Move) -> set[str]:
+    return _definers(source, move) | {role for role, _ in query(source, ROLES)}
+
+
+def _definers(source: Connection, move: Move) -> set[str]:
+    return {definer for schema, definer in query(source, _DEFINERS) if Schemas.of(move).schema(schema)}
 
 
 def _read_users(connection: Connection) -> dict[Account, _User]:
@@ -143,8 +189,7 @@ def _current_user(connection: Connection) -> str:
 
 def _with_definers_and_roles(source: Connection, move: Move, accounts: list[Account]) -> set[str]:
     """Return `accounts`, the definers of the moved objects, and all of their roles, each as ``user@host``."""
-    needed = {definer for schema, definer in query(source, _DEFINERS) if Schemas.of(move).schema(schema)}
-    needed |= set(map("@".join, accounts))
+    needed = _definers(source, move) | set(map("@".join, accounts))
     roles = query(source, ROLES)
     while more := {role for role, grantee in roles if grantee in needed} - needed:
         needed |= more
@@ -163,15 +208,14 @@ def _password_obstacle(account: Account, user: _User, *, has_plugin: bool) -> st
     name = "@".join(account)
     alter = f"ALTER USER {ddl_writer.sql_account(account)}"
     if not has_plugin:
-        return (
-            f"the cluster lacks the plugin {user.plugin} of {name}: enable it, or change the account on the source "
-            f"with {alter} IDENTIFIED WITH caching_sha2_password BY and its password"
+        enable = "enable it (only MySQL 8.4 can)" if user.plugin == NATIVE_PASSWORD else "install it on each member"
+        change = f"change the account on the source with {alter} IDENTIFIED WITH caching_sha2_password BY"
+        return Obstacle.of(
+            f"the cluster lacks the plugin {user.plugin} of {name}", f"{enable}, or {change} and its password"
         )
     if user.has_two_passwords:
-        return (
-            f"the old password of {name} cannot be copied: if no client uses it, run on the source: "
-            f"{alter} DISCARD OLD PASSWORD"
-        )
+        seen = f"the old password of {name} cannot be copied"
+        return Obstacle.on_source(seen, f"{alter} DISCARD OLD PASSWORD", cure="if no client uses it, run on the source")
     return ""
 
 
@@ -225,8 +269,7 @@ def copy_accounts(kube: Kube, move: Move, target: Target, accounts: Accounts) ->
     unlock = sorted({*accounts.unlock, *(pairs(move.unlock) - before)})
     # Record the accounts first, because a retry would otherwise take them for the cluster's own.
     move = update(kube, move, accounts=sorted({*before, *wanted}), unlock=unlock)
-    if any(sql.startswith("REVOKE ") for each in wanted.values() for sql in each):
-        allow_partial_revokes(target)
+    _allow_revokes(target, accounts)
     with target.session() as connection:
         present = _definitions(connection, [row[:2] for row in query(connection, _USERS) if row[:2] in before])
         if outdated := [account for account in present if present[account] != wanted.get(account)]:
@@ -235,13 +278,53 @@ def copy_accounts(kube: Kube, move: Move, target: Target, accounts: Accounts) ->
             if account in outdated or account not in present:
                 _run(connection, account, wanted[account][0])
         # Read them again, because dropping a role has also revoked it from other accounts.
-        for account, (create, *grants) in _definitions(connection, list(wanted)).items():
-            if create != wanted[account][0] and not wanted[account][0].endswith(_RANDOM):
-                raise StepError(f"SHOW CREATE USER differs for {'@'.join(account)}. Recreate it on the source.")
-            for grant in wanted[account][1:] if grants != wanted[account][1:] else ():
-                _run(connection, account, grant)
+        for account, found in _definitions(connection, list(wanted)).items():
+            _complete(connection, account, found, wanted[account])
         set_locked(connection, unlock, locked=True)
     return move if before <= wanted.keys() else update(kube, move, accounts=sorted(wanted))
+
+
+def _complete(connection: Connection, account: Account, found: list[str], wanted: list[str]) -> None:
+    """Check that an account was created as wanted, and give it its grants."""
+    if found[0] != wanted[0] and not wanted[0].endswith(_RANDOM):
+        raise StepError(f"SHOW CREATE USER differs for {'@'.join(account)}. Recreate it on the source.")
+    if found[1:] != wanted[1:]:
+        for grant in wanted[1:]:
+            _run(connection, account, grant)
+
+
+def rejected_accounts(scratch: Target, accounts: Accounts) -> list[Obstacle]:
+    """Create the accounts on a scratch server, and return an obstacle for each one that it rejects or changes."""
+    errors: dict[Account, StepError] = {}
+
+    @contextmanager
+    def recording(account: Account) -> Iterator[None]:
+        try:
+            yield
+        except Temporary:
+            raise
+        except StepError as error:
+            errors[account] = error
+
+    _allow_revokes(scratch, accounts)
+    with scratch.session() as connection:
+        own = _read_users(connection)
+        wanted = {account: sql for account, sql in accounts.wanted.items() if account not in own}
+        for account in wanted:
+            with recording(account):
+                _run(connection, account, wanted[account][0])
+        for account, found in _definitions(connection, [each for each in wanted if each not in errors]).items():
+            with recording(account):
+                _complete(connection, account, found, wanted[account])
+    return [
+        Obstacle.of(f"the rehearsal failed for the account {'@'.join(account)}", str(error).rstrip("."))
+        for account, error in errors.items()
+    ]
+
+
+def _allow_revokes(target: Target, accounts: Accounts) -> None:
+    if any(sql.startswith("REVOKE ") for each in accounts.wanted.values() for sql in each):
+        allow_partial_revokes(target)
 
 
 def _run(connection: Connection, account: Account, sql: str) -> None:

@@ -37,12 +37,20 @@ from steps.migration.source import Schemas, SourceServer, read_position
 
 CAUGHT_UP_SECONDS = 1.5
 CATCH_UP_SECONDS = 86400
+ANONYMOUS_MODES = ("OFF", "OFF_PERMISSIVE")
+"""The values of gtid_mode with which a server gives its new transactions no GTID."""
 
 _WORKER_ERRORS = f"""
 SELECT last_error_message, applying_transaction FROM performance_schema.replication_applier_status_by_worker
 WHERE channel_name = '{CHANNEL}' AND last_error_number ORDER BY last_error_timestamp LIMIT 1
 """
 _REJECTED_BY_GROUP = 3100
+_UNFIT_TABLE = (3098, 3635)
+_UNFIT_TABLE_MESSAGE = """
+SELECT data FROM performance_schema.error_log WHERE error_code IN ('MY-011542', 'MY-011543')
+ORDER BY logged DESC LIMIT 1
+"""
+"""Only Group Replication's entry in the error log names the table and the rule."""
 _UNKNOWN_OBJECT = (1049, 1305, 1539)
 _PROGRAM = re.compile(r"(?i)'(/\*!\d+ )?(CREATE|ALTER|DROP)\s+(DEFINER\s*=\s*\S+\s+)?(PROCEDURE|FUNCTION|EVENT)\b")
 
@@ -81,7 +89,7 @@ class Channel:
             mode = query(connection, "SELECT @@gtid_mode")[0][0]
         if sizes.get(move.file, -1) < move.offset:
             why = f"the source no longer has {move.file}"
-        elif mode != ("ON" if move.has_gtids else "OFF"):
+        elif mode not in (("ON",) if move.has_gtids else ANONYMOUS_MODES):
             why = "the source's gtid_mode has changed"
         elif not applied.contains(before) or len(applied.parts.get(move.id, ())) > 1:
             why = "the cluster has lost transactions"
@@ -228,6 +236,11 @@ class Channel:
         """Return the error for a channel that does not run."""
         [(message, _)] = query(self.connection, _WORKER_ERRORS) or [(status.message, "")]
         message = without_row_values(message.partition(" Query: ")[0])
+        if status.error in _UNFIT_TABLE:
+            logged = [text for (text,) in query(self.connection, _UNFIT_TABLE_MESSAGE)]
+            rule = "The source has written to a table without InnoDB or a primary key, which the group cannot apply."
+            text = " ".join([f"{self.move.cluster} {status}.", rule, *logged])
+            return StepError(text, None, [self.move.start_over()])
         advice = [
             self.move.advice("Remove the cause of any error, and then continue the move."),
             self.move.start_over(),

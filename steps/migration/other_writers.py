@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 
@@ -11,12 +12,14 @@ from mysql.connector import errorcode
 from steps.clients.mysql.connection import Connection, query
 from steps.core.polling import poll
 from steps.core.report.text import counted, join_names
-from steps.migration.accounts import unmanaged_users, with_grantees
+from steps.migration.accounts import Account, Accounts, unmanaged_users, with_grantees, with_lock
+from steps.migration.obstacle import Obstacle
 from steps.migration.source import is_replica, read_privileges
 
 PASSING_SECONDS = 2
 """A session or a prepared transaction counts only if it lasts this long. Many end by themselves at once."""
 
+_EXEMPTING = re.compile(r"GRANT [\w, ]*\b(SUPER|CONNECTION_ADMIN)\b")
 _CHANNELS = "SELECT CAST(channel_name AS CHAR) FROM mysql.slave_master_info WHERE host NOT IN ('', '<NULL>')"
 _UNBOUND_ACCOUNTS = """
 SELECT CONCAT(user, '@', host) FROM mysql.user WHERE super_priv = 'Y'
@@ -39,10 +42,12 @@ class OtherWriters:
     Attributes:
         obstacles: Each thing that could take a write, with its cure.
         unchecked: A sentence for each check that was not possible.
+        prepared: The obstacle about prepared XA transactions, if there is one. A copy would lack those.
     """
 
     obstacles: tuple[str, ...]
     unchecked: tuple[str, ...]
+    prepared: str = ""
 
 
 def can_freeze(source: Connection) -> bool:
@@ -53,7 +58,9 @@ def can_freeze(source: Connection) -> bool:
 
 def find_other_writers(source: Connection, accepted_users: Collection[str] = ()) -> OtherWriters:
     """Check the source, without changing it. `accepted_users` may keep sessions that `read_only` does not bind."""
-    obstacles, unchecked = list(_other_servers(source)), []
+    obstacles = list(_other_servers(source))
+    unchecked = []
+    about_prepared = ""
     # An XA transaction that has written can be prepared and committed even with super_read_only.
     # Read the open ones first, so that one that is prepared meanwhile is not missed.
     if unprepared := _lasting(lambda: set(query(source, _OPEN_XA))):
@@ -73,14 +80,41 @@ def find_other_writers(source: Connection, accepted_users: Collection[str] = ())
     else:
         if prepared:
             transactions = counted(len(prepared), "prepared XA transaction")
-            obstacles.append(f"the source has {transactions}: commit or roll back each one that XA RECOVER lists")
+            about_prepared = Obstacle.of(
+                f"the source has {transactions}", "commit or roll back each one that XA RECOVER lists"
+            )
+            obstacles.append(about_prepared)
     is_super_read_only = query(source, "SELECT @@super_read_only")[0][0]
     if not (is_super_read_only or can_freeze(source)) and (users := _unbound_users(source) - set(accepted_users)):
         obstacles.append(
             f"read_only does not stop the sessions of {join_names(sorted(users))}: disconnect them, or if they do not "
             f"write, set accept-users={','.join(sorted(users))} for cut-over"
         )
-    return OtherWriters(tuple(obstacles), tuple(unchecked))
+    return OtherWriters(tuple(obstacles), tuple(unchecked), about_prepared)
+
+
+def exempt_accounts(source: Connection, accounts: Accounts, accepted_users: Collection[str] = ()) -> list[str]:
+    """Return the applications' accounts that can write in spite of read_only, directly or through a role."""
+
+    def on_source(account: Account) -> Account:
+        return accounts.origins.get(account, account)
+
+    granted = {"@".join(on_source(name)) for name, sql in accounts.wanted.items() if any(map(_EXEMPTING.match, sql))}
+    still_open = with_lock(source, map(on_source, accounts.unlock), locked=False)
+    candidates = {f"{user}@{host}" for user, host in still_open if user not in accepted_users}
+    return sorted(with_grantees(source, granted) & candidates)
+
+
+def exempt_obstacles(source: Connection, accounts: Accounts, accepted_users: Collection[str] = ()) -> list[Obstacle]:
+    """Return an obstacle if plain read_only would not be enough. Once that is set, the applications cannot write."""
+    if can_freeze(source) or query(source, "SELECT @@super_read_only")[0][0]:
+        return []
+    if not (exempt := exempt_accounts(source, accounts, accepted_users)):
+        return []
+    users = {name.rpartition("@")[0] for name in exempt}.union(filter(None, accepted_users))
+    seen = f"read_only does not stop {join_names(exempt)}, because of SUPER or CONNECTION_ADMIN"
+    acceptance = f"set accept-users={','.join(sorted(users))} for cut-over"
+    return [Obstacle.of(seen, f"revoke that or lock the accounts on the source, or if they do not write, {acceptance}")]
 
 
 def _other_servers(source: Connection) -> Iterator[str]:
@@ -91,10 +125,9 @@ def _other_servers(source: Connection) -> Iterator[str]:
     if is_replica(source):
         yield "the source is a replica, so it cannot stop the writes: make it the only primary"
     elif channels:
-        yield (
-            f"the source is a replica with the stopped channel {join_names([repr(name) for name in channels])}, whose "
-            "primary may still take writes: if it does not, run on the source: RESET REPLICA ALL"
-        )
+        names = join_names([repr(name) for name in channels])
+        seen = f"the source is a replica with the stopped channel {names}, whose primary may still take writes"
+        yield Obstacle.on_source(seen, "RESET REPLICA ALL", cure="if it does not, run on the source")
 
 
 def _unbound_users(source: Connection) -> set[str]:

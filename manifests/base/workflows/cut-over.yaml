@@ -26,7 +26,7 @@ spec:
         description: Time for you to make the source read-only, if the account in its Secret cannot.
         value: "1800"
       - name: accept
-        description: 'Findings to ignore. missing-members: switch although members are not ONLINE and were not compared.'
+        description: 'Obstacles to ignore, separated by commas: missing-members, logins, settings, functions, time-zone. Each refusal names its own.'
         value: ''
       - name: accept-users
         description: Users of the source that read_only does not bind, but that you know will not write, separated by commas.

@@ -20,6 +20,7 @@ from steps.core.report.text import counted, join_names
 
 ON_SOURCE = "on the source"
 MISSING, EXTRA = "is missing in the copy", "exists only in the copy"
+DISABLED_EVENTS = "Events that are disabled in the copy"
 
 _ADDED_KEY = re.compile(
     r"^  (?:`my_row_(?:id|key)` .*INVISIBLE|PRIMARY KEY \(.*`my_row_(?:id|key)`\)).*\n", re.MULTILINE
@@ -78,7 +79,7 @@ def _compare_definition(name: ObjectName, source: Inventory, copy: Inventory, fo
             found.differences.append(Difference(name.kind, str(name), detail))
     elif name.kind == "event":
         old, new = ([_EVENT_STATUS.sub(r"\1", sql, count=1) for sql in side] for side in (old, new))
-        exception = "" if name[1:] in copy.enabled_events else "Events that are disabled in the copy"
+        exception = "" if name[1:] in copy.enabled_events else DISABLED_EVENTS
     elif name.kind == "schema" and _READ_ONLY.search(old[0]) and not _READ_ONLY.search(new[0]):
         old, exception = [_READ_ONLY.sub("", old[0])], "Schemas that are READ ONLY only on the source"
     elif name.kind == "function" and text(source, old) != text(copy, new):

@@ -78,6 +78,17 @@ def table(connection: Connection, header: Header, schema: str, name: str) -> str
 _LISTED = re.compile(rf"^  ({QUOTED_NAME}) (?:enum|set)\(.*\?", re.MULTILINE)
 
 
+class LabelsNotShown(StepError):
+    """A table cannot be dumped because of its ENUM or SET values. `problem` says so without the advice for a backup."""
+
+    def __init__(self, table: str, column: str) -> None:
+        self.problem = (
+            f"Column {column} of {table} has an ENUM or SET value with characters beyond U+FFFF. The server shows "
+            "these as question marks, so the table could not be restored"
+        )
+        super().__init__(f"{self.problem}. Rename the value, or set exclude={table}")
+
+
 def _check_labels(connection: Connection, schema: str, name: str, created: str) -> None:
     """Verify that SHOW CREATE TABLE did not replace emoji in ENUM and SET values with question marks.
 
@@ -88,11 +99,7 @@ def _check_labels(connection: Connection, schema: str, name: str, created: str) 
         emoji = r"'[\\x{10000}-\\x{10FFFF}]'"
         full = f"{quoted(schema)}.{quoted(name)}"
         if query(connection, f"SELECT 1 FROM {full} WHERE CONVERT({column} USING utf8mb4) REGEXP {emoji} LIMIT 1"):
-            raise StepError(
-                f"Column {column} of {schema}.{name} has an ENUM or SET value with characters beyond U+FFFF. The "
-                "server shows these as question marks, so the table could not be restored. Rename the value, or set "
-                f"exclude={schema}.{name}"
-            )
+            raise LabelsNotShown(f"{schema}.{name}", column)
 
 
 def view_placeholder(connection: Connection, header: Header, schema: str, name: str) -> str:

@@ -298,6 +298,7 @@ class Table:
     histograms: list[Histogram] = field(default_factory=list)
     time_zone: str = ""
     mixed_columns: list[str] = field(default_factory=list)
+    has_rows: bool = True
 
     @classmethod
     def parse(cls, file: str, content: bytes) -> Table:
@@ -344,7 +345,7 @@ class Table:
                 **({"histograms": histograms} if histograms else {}),
                 **({"timeZone": self.time_zone} if self.time_zone else {}),
                 **({"mixedTimeZones": self.mixed_columns} if self.mixed_columns else {}),
-                "includesData": True,
+                "includesData": self.has_rows,
                 "includesDdl": True,
                 "extension": EXTENSION,
                 "chunking": True,

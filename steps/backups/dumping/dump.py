@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from importlib.metadata import version
+from pathlib import Path
 from typing import Any
 
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
@@ -88,6 +89,7 @@ class DumpOptions:
     diverged: bool = False
     disabled_events: frozenset[tuple[str, str]] = frozenset()
     exact_json: bool = True
+    with_rows: bool = True
 
 
 def write_backup(bucket: Bucket, moment: Snapshot, order: DumpOptions) -> Manifest:
@@ -157,6 +159,17 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
     return manifest
 
 
+def write_definitions(folder: Path, snapshot: Snapshot, options: DumpOptions) -> None:
+    """Write a dump without rows into a local folder."""
+
+    def put(name: str, content: bytes) -> None:
+        (folder / name).write_bytes(content)
+
+    catalog = read_schemas(snapshot.control, options.selection)
+    _write_definitions(put, snapshot, replace(options, with_rows=False), catalog, _base_names(catalog))
+    put(layout.DONE, layout.Done(f"{datetime.now(UTC):%Y-%m-%d %H:%M:%S}", {}, {}, {}).dump())
+
+
 BaseNameMap = dict[tuple[str, ...], str]
 
 
@@ -207,7 +220,7 @@ def _write_all(
     with ThreadPoolExecutor(max_workers=len(readers)) as pool:
         running = [pool.submit(reader.run) for reader in readers]
         try:
-            inexact = _write_definitions(writer, snapshot, options, catalog, names)
+            inexact = _write_definitions(writer.put, snapshot, options, catalog, names)
             if options.allow_ddl:
                 snapshot.unlock()
             # Check the connection regularly, so that losing it fails the backup at once instead of hours later.
@@ -224,23 +237,27 @@ def _write_all(
 
 
 def _write_definitions(
-    writer: BackupWriter, snapshot: Snapshot, options: DumpOptions, catalog: list[SchemaInfo], names: BaseNameMap
+    put: Callable[[str, bytes], None],
+    snapshot: Snapshot,
+    options: DumpOptions,
+    catalog: list[SchemaInfo],
+    names: BaseNameMap,
 ) -> list[str]:
     connection = snapshot.control
     header = ddl_writer.Header(snapshot.hostname, snapshot.version.split("-")[0])
     accounts = read_accounts(connection, options.selection)
-    writer.put(layout.INSTANCE, _instance(snapshot, options, catalog, names, accounts))
+    put(layout.INSTANCE, _instance(snapshot, options, catalog, names, accounts))
     for name in (layout.INSTANCE_SQL, layout.POST_SQL):
-        writer.put(name, header.of().encode())
-    writer.put(layout.USERS_SQL, ddl_writer.users(connection, header, accounts).encode())
+        put(name, header.of().encode())
+    put(layout.USERS_SQL, ddl_writer.users(connection, header, accounts).encode())
     histograms = read_histograms(connection) | options.histograms
     multifile = _has_libraries(catalog)
     inexact = inexact_accounts(with_second_password(connection).intersection(accounts))
-    with SmallFiles(writer.put) as files:
+    with SmallFiles(put) as files:
         for schema in catalog:
             _write_schema(files, connection, header, options, schema, names, multifile=multifile)
             for table in schema.tables:
-                inexact += _write_table(files, connection, header, table, names, histograms, options.exact_json)
+                inexact += _write_table(files, connection, header, table, names, histograms, options)
     return inexact
 
 
@@ -290,14 +307,14 @@ def _write_table(
     table: TableInfo,
     names: BaseNameMap,
     histograms: Histograms,
-    exact_json: bool,
+    options: DumpOptions,
 ) -> list[str]:
     schema, name = table.schema, table.name
     base = names[(schema, name)]
     if table.engine.upper() != "INNODB":
         log("table-not-consistent", table=f"{schema}.{name}", engine=table.engine)
     definition = ddl_writer.table(connection, header, schema, name)
-    time_zone, mixed = read_time_zone(connection, schema, name, definition)
+    time_zone, mixed = read_time_zone(connection, schema, name, definition) if options.with_rows else ("", [])
     metadata = layout.Table(
         schema=schema,
         table=name,
@@ -310,13 +327,14 @@ def _write_table(
         histograms=histograms.get((schema, name), []),
         time_zone=time_zone,
         mixed_columns=mixed,
+        has_rows=options.with_rows,
     )
     files.put(f"{base}.json", metadata.dump())
     files.put(f"{base}.sql", definition.encode())
     if table.triggers:
         text = ddl_writer.triggers(connection, header, schema, name, table.triggers)
         files.put(f"{base}.triggers.sql", text.encode())
-    return inexact_columns(f"{schema}.{name}", definition, json_types=exact_json, mixed_zones=mixed)
+    return inexact_columns(f"{schema}.{name}", definition, json_types=options.exact_json, mixed_zones=mixed)
 
 
 def _instance(

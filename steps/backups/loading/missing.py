@@ -49,6 +49,12 @@ class MissingObject:
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"
 
+    @property
+    def error_number(self) -> int:
+        """MySQL's error number, with which `reason` starts, or 0 if it is not a server's message."""
+        number = self.reason.partition(" ")[0]
+        return int(number) if number.isdecimal() else 0
+
 
 class MissingObjects:
     """A thread-safe recorder of the objects that one restore could not create.

@@ -220,6 +220,11 @@ def quoted(name: str) -> str:
     return "`" + name.replace("`", "``") + "`"
 
 
+def literal(value: str) -> str:
+    """Quote a string as an SQL literal."""
+    return "'" + value.replace("\\", "\\\\").replace("'", "''") + "'"
+
+
 def unquoted(identifier: str) -> str:
     """Return the name in a backtick-quoted SQL identifier."""
     return identifier[1:-1].replace("``", "`")

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
-from dataclasses import asdict, dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
@@ -52,6 +52,7 @@ class Move:
         downtime: Seconds from then until the cluster was opened.
         status: The channel's state at `status_at`, for `tiphys clusters`, which cannot connect to MySQL.
         json_types: Whether the copy has kept the types of the values in JSON documents.
+        host_map: The new host for the accounts with each host, or for each single account as ``user@host``.
     """
 
     cluster: str
@@ -79,6 +80,7 @@ class Move:
     status_at: str = ""
     lag: int | None = None
     json_types: bool = False
+    host_map: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def is_cutting_over(self) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from steps.clients.kube.errors import Invalid, NotFound
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, close, connect
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, close, connect, literal
 from steps.cluster.client import Kube
 from steps.cluster.operator.accounts import create_admin_statements
 from steps.cluster.operator.names import METADATA
@@ -42,11 +42,6 @@ _ERRORS = " UNION ALL ".join(
 _FOR_CHANNEL, _DROP_COPIER = f"FOR CHANNEL '{CHANNEL}'", f"DROP USER IF EXISTS '{CHANNEL}'@'%'"
 # Disable binary logging for changes that are made on each server separately, to avoid errant transactions.
 _UNLOGGED = ("SET sql_log_bin = 0", "SET GLOBAL super_read_only = OFF")
-
-
-def literal(value: str) -> str:
-    """Quote a string as an SQL literal."""
-    return "'" + value.replace("\\", "\\\\").replace("'", "''") + "'"
 
 
 @dataclass(frozen=True)

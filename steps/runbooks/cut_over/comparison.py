@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import re
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from steps.backups.binlogs.replay.channel import STATEMENT_SECONDS
 from steps.backups.comparison.checksums import checksum_again, checksum_snapshot
-from steps.backups.comparison.differences import compare_inventories, describe_rows
+from steps.backups.comparison.differences import describe_rows
 from steps.backups.comparison.inventory import Inventory, ObjectName, TableVersion, read_inventory, read_versions
-from steps.backups.dump_format.ddl_reader import Statement
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.backups.loading.rows import Target
@@ -29,11 +28,11 @@ from steps.core.rate_limit import RateLimiter
 from steps.core.report.text import counted
 from steps.core.threads import map_in_threads
 from steps.migration.channel import Channel
+from steps.migration.definitions import differences_of
 from steps.migration.source import Schemas, SourceServer, repeat_after_ddl
+from steps.migration.table_cures import unfit_table
 
 READERS = 2
-_OLD_SPELLING = re.compile(r"(?<=utf8)mb3|(?<=int)\(\d+\)|(?<=year)\(4\)")
-"""The parts of a definition that depend on the version that has created or shown it."""
 _MAY_CHANGE_ROWS = re.compile(rb"(?i)\b(TRUNCATE|(ALTER|DROP|RENAME)\s+(TABLES?|SCHEMA|DATABASE))\b")
 
 
@@ -44,6 +43,7 @@ class Comparison:
     Attributes:
         equal: The version and the number of rows of each table that is equal on all members.
         since: The group's own transactions before the comparison.
+        notes: A sentence for each kind of difference that does not stop the cut-over.
     """
 
     source: SourceServer
@@ -53,6 +53,7 @@ class Comparison:
     equal: dict[ObjectName, tuple[TableVersion, int]] = field(default_factory=dict)
     since: str = ""
     summary: str = ""
+    notes: list[str] = field(default_factory=list)
 
     def run(self) -> list[str]:
         """Return the differences."""
@@ -78,8 +79,11 @@ class Comparison:
                     query(reader, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
                 if read_status(channel.connection).applied != position:
                     raise SnapshotLost(f"The channel did not stop at {position}.")
+            if unfit := [cure for table in theirs.tables.values() if (cure := unfit_table(snapshot.control, table))]:
+                return list(unfit)
             if differences := compare_definitions(theirs, ours):
                 return differences
+            _, self.notes = differences_of(theirs, ours)
             self.equal = {name: found for name, found in self.equal.items() if found[0] == versions.get(name)}
             names = [name for name in theirs.tables if name not in self.equal]
             estimate = sum(theirs.tables[name].rows for name in names)
@@ -110,14 +114,9 @@ class Comparison:
 
 
 def compare_definitions(source: Inventory, copy: Inventory) -> list[str]:
-    def respelled(inventory: Inventory) -> Inventory:
-        found = inventory.definitions
-        texts = {name: [Statement(_OLD_SPELLING.sub("", each.sql)) for each in found[name]] for name in found}
-        return replace(inventory, definitions=texts, collations={**inventory.collations, "utf8": "utf8_general_ci"})
-
     unfit = [name for name, table in source.tables.items() if not table.has_key or table.engine != "InnoDB"]
-    differences = compare_inventories(respelled(source), respelled(copy)).differences
-    return [*map(str, differences), *(f"table {name} needs InnoDB and a primary key on the source" for name in unfit)]
+    differences, _ = differences_of(source, copy)
+    return [*differences, *(f"table {name} needs InnoDB and a primary key on the source" for name in unfit)]
 
 
 def own_transactions(primary: Connection) -> GtidSet:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -28,23 +29,29 @@ from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.polling import poll
-from steps.core.report.text import join_names, wrapped
+from steps.core.report.text import wrapped
 from steps.core.termination import fail_on_sigterm
 from steps.core.threads import map_in_threads
 from steps.migration.accounts import Accounts, choose_accounts, copy_accounts, with_lock
+from steps.migration.behavior import Behavior
 from steps.migration.channel import Channel, open_channel
+from steps.migration.definitions import differences_of
 from steps.migration.ending import freeze, open_cluster, settle
-from steps.migration.other_writers import can_freeze, find_other_writers
+from steps.migration.logins import login_obstacles
+from steps.migration.obstacle import FUNCTIONS, LOGINS, SERVER_VARIABLES, TIME_ZONE, Obstacle, cures, split_accepted
+from steps.migration.other_writers import can_freeze, exempt_obstacles, find_other_writers
 from steps.migration.source import COUNTER, Schemas, SourceServer, read_position
+from steps.migration.table_cures import unfit_table
 from steps.orchestration.frame.change import Change, Decision, Plan
 from steps.runbooks.cut_over import writes
-from steps.runbooks.cut_over.comparison import Comparison, compare_definitions, is_untouched
+from steps.runbooks.cut_over.comparison import Comparison, is_untouched
 from steps.runbooks.cut_over.report import CutOverOutputs, report
 from steps.runbooks.cut_over.runbook import RUNBOOK
 
 QUIET_SECONDS = 2
 """Time for which a source without super_read_only must log no write, because its administrators still can."""
 MISSING_MEMBERS = "missing-members"
+_ACCEPTABLE = (MISSING_MEMBERS, LOGINS, SERVER_VARIABLES, FUNCTIONS, TIME_ZONE)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -60,7 +67,7 @@ class CutOverOptions(shared.RunOptions):
     accept: str | None = option_field(
         type=shared.finding_names(MISSING_MEMBERS),
         default=None,
-        help=f"Findings to ignore. {MISSING_MEMBERS}: switch although members are not ONLINE and were not compared.",
+        help=f"Obstacles to ignore, separated by commas: {', '.join(_ACCEPTABLE)}. Each refusal names its own.",
     )
     accept_users: str | None = option_field(
         type=Text("a comma-separated list of user names", "A-Za-z0-9_$.@, -", 1000),
@@ -123,6 +130,7 @@ class _Found:
         instruction: What a person must do to make the source read-only. It is empty if the step can do that.
         since: The group's own transactions before the comparison, or empty if the rows have not been compared.
         comparison: The sentence about the result of that comparison.
+        accepted: A sentence for each obstacle that the user has accepted, and for each check that was not possible.
     """
 
     move: Move
@@ -130,12 +138,14 @@ class _Found:
     instruction: str = ""
     since: str = ""
     comparison: str = ""
+    accepted: Sequence[str] = ()
 
 
 class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
     declaration = RUNBOOK
     always_asks = True
     _copied_accounts: Accounts | None = None
+    _remaining_differences: Sequence[str] = ()
 
     @cached_property
     def primary(self) -> Target:
@@ -147,8 +157,11 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
         assert move is not None
         return SourceServer.read(self.kube, move.secret, move.server)
 
+    def _accepted(self) -> list[str]:
+        return shared.accepted_findings(self.options.accept, _ACCEPTABLE)
+
     def plan(self) -> Plan[_Found]:
-        accepted = shared.accepted_findings(self.options.accept, [MISSING_MEMBERS])
+        accepted = self._accepted()
         move = last_move(self.resource)
         if not move or (move.phase == Phase.DONE and not move.has_cut_over):
             return Plan(refusals=[f"{self.cluster} does not follow a server: start a move with migrate-in"])
@@ -177,16 +190,24 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
         with self.source.session() as source:
             accounts = choose_accounts(source, channel.connection, found.move)
             others = find_other_writers(source, self.options.accepted_users)
-            found = replace(found, accounts=accounts, instruction=self._instruction(source, accounts))
-        warnings = list(filter(None, [found.instruction, *others.unchecked, *accounts.describe()]))
-        if refusals := [*accounts.obstacles, *others.obstacles]:
-            return Plan(refusals=refusals, warnings=warnings)
+            obstacles = [*login_obstacles(source, accounts, found.move, self.snapshot)]
+            obstacles += self._behavior_obstacles(source, found.move)
+            unaccepted, accepted = split_accepted(obstacles, self._accepted())
+            exempt = exempt_obstacles(source, accounts, self.options.accepted_users)
+            refusals = [*accounts.obstacles, *others.obstacles, *exempt, *unaccepted]
+            instruction = self._instruction(source)
+        found = replace(found, accounts=accounts, instruction=instruction, accepted=[*accepted, *others.unchecked])
+        warnings = list(filter(None, [instruction, *found.accepted, *accounts.describe()]))
+        if refusals:
+            return Plan(refusals=refusals, warnings=warnings, advice=cures(refusals))
         channel.catch_up(self.source, self.options.max_lag_seconds)
         is_compared = bool(found.since) and is_untouched(channel, target, found.since)
         if not is_compared:
             comparison = Comparison(self.source, channel, self.snapshot.topology, self.credentials)
             if differences := self._compare_rows(comparison):
-                return Plan(refusals=differences[:20], advice=[found.move.start_over()])
+                # A new copy helps only if the source needs no change.
+                return Plan(refusals=differences[:20], advice=cures(differences) or [found.move.start_over()])
+            warnings += comparison.notes
             found = replace(found, since=comparison.since, comparison=comparison.summary)
         if self.dry_run:
             offer(shared.resubmit(RUNBOOK.name, self.options, "The copy equals the source.", Risk.DOWNTIME))
@@ -198,17 +219,23 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
             seconds=self.options.wait_seconds + 3600,
         )
 
-    def _instruction(self, source: Connection, accounts: Accounts) -> str:
+    def _behavior_obstacles(self, source: Connection, move: Move) -> list[Obstacle]:
+        """Check every ONLINE member, because functions and settings are not replicated."""
+        obstacles: list[Obstacle] = []
+        for member in (each for each in self.snapshot.topology.members if each.state == "ONLINE"):
+            with Target(member.address, self.credentials).session() as connection:
+                behavior = Behavior(source, connection, Schemas.of(move), self.snapshot)
+                obstacles += [*behavior.functions(), *behavior.system_time_zone(), *behavior.settings(is_copied=True)]
+        return list(dict.fromkeys(obstacles))
+
+    def _instruction(self, source: Connection) -> str:
         """Return what a person must do to make the source read-only, or an empty string if the step can do it."""
         if can_freeze(source):
             return ""
-        instruction = (
+        return (
             f"{self.source.credentials.user} cannot make the source read-only. After the approval, set read_only "
             "to 1 in the provider's parameters, or run as an administrator: SET PERSIST super_read_only = ON."
         )
-        if exempt := join_names(writes.exempt_accounts(source, accounts, self.options.accepted_users)):
-            return f"{instruction} read_only is not enough while {exempt} can use SUPER or CONNECTION_ADMIN."
-        return instruction
 
     def _actions(self, found: _Found) -> list[str]:
         if found.instruction:
@@ -276,7 +303,9 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
         if not channel.wait_for(last, self.options.max_lag_seconds):
             raise StepError("The cluster did not apply the source's last transaction within max-lag-seconds.")
         theirs, ours = map_in_threads(lambda connection: read_inventory(connection, schemas), [source, target])
-        if differences := compare_definitions(theirs, ours):
+        differences, self._remaining_differences = differences_of(theirs, ours)
+        differences += filter(None, (unfit_table(source, table) for table in theirs.tables.values()))
+        if differences:
             raise StepError(f"The definitions differ: {'; '.join(differences[:20])}.")
         _raise_counters(target, theirs, ours)
         accounts = choose_accounts(source, target, move)
@@ -317,7 +346,10 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
         move = last_move(self.kube.cluster(self.cluster))
         if not (move and move.has_cut_over):
             return CutOverOutputs(0, "", summary, None)
-        details = [found.comparison, *(self._copied_accounts or found.accounts).describe()] if found else []
+        details = []
+        if found:
+            accounts = self._copied_accounts or found.accounts
+            details = [found.comparison, *self._remaining_differences, *found.accepted, *accounts.describe()]
         return report(move, self.kube.namespace, details, self._failure)
 
     def preflight_outputs(self, decision: Decision[_Found]) -> PreflightOutputs:

@@ -8,20 +8,12 @@ from collections.abc import Collection
 from steps.clients.mysql.connection import Connection, query
 from steps.cluster.migration.status import Position
 from steps.core.errors import StepError
-from steps.migration.accounts import Accounts, with_grantees
-from steps.migration.other_writers import find_other_writers
+from steps.migration.accounts import Accounts
+from steps.migration.other_writers import exempt_accounts, find_other_writers
 from steps.migration.source import Schemas, SourceServer, read_position
 
-_EXEMPTING = re.compile(r"GRANT [\w, ]*\b(SUPER|CONNECTION_ADMIN)\b")
 _HARMLESS = re.compile(r"(?i)(use \S+; )?(BEGIN$|COMMIT$|FLUSH |(INSERT INTO|UPDATE|DELETE FROM) `?mysql`?\.)")
 """The statements of a provider's heartbeat and maintenance."""
-
-
-def exempt_accounts(source: Connection, accounts: Accounts, accepted_users: Collection[str] = ()) -> list[str]:
-    """Return the applications' accounts that can write in spite of read_only, directly or through a role."""
-    granted = {"@".join(name) for name, sql in accounts.wanted.items() if any(map(_EXEMPTING.match, sql))}
-    found = with_grantees(source, granted)
-    return sorted(found & {f"{user}@{host}" for user, host in accounts.unlock if user not in accepted_users})
 
 
 def is_read_only(source: Connection, accounts: Accounts, accepted_users: Collection[str] = ()) -> bool:

@@ -25,6 +25,7 @@ from steps.backups.swap.old_rows import describe_old_rows
 from steps.backups.swap.rename import Guard
 from steps.backups.swap.replace import discard, replace_tables
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, unquoted
+from steps.cluster.function_calls import missing_call_warnings
 from steps.cluster.restores.scope import Scope, read_existing_objects
 from steps.cluster.restores.state import ENDED_PHASES, LOCK, ROLLED_BACK, STAGING_PHASES, Restore, read_restores
 from steps.core.errors import Refused, StepError, Temporary
@@ -117,6 +118,7 @@ def import_file(file: StoredFile, target: Target, request: Request, scratch: Scr
         result.aside = sorted(set(aside.schemas.values()) & read_existing_objects(connection).schemas)
         if old_rows := describe_old_rows(aside):
             result.notes.append(f"Old rows that the file lacks or changes: {old_rows}")
+        result.notes += missing_call_warnings(connection, result.found.schemas.__contains__)
         result.missing = [f"{item}: {item.reason}" for item in read_missing(connection, state.id)]
     return result
 

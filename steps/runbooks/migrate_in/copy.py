@@ -6,14 +6,18 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
 
+from steps.backups.dump_format.ddl_writer import LabelsNotShown
 from steps.backups.loading.load import restore_from
+from steps.backups.loading.missing import read_missing
 from steps.backups.loading.primary import find_primary, on_primary
 from steps.backups.loading.read_only import set_read_only
+from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target
 from steps.backups.loading.state import enter_phase, local_infile
 from steps.backups.loading.unlogged import never_alone
 from steps.backups.loading.write_set_history import reset_history
 from steps.backups.scratch.dump import RunDump
+from steps.backups.scratch.likeness import copy_time_zones
 from steps.clients.mysql.connection import query, quoted
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3.bucket import Bucket
@@ -22,8 +26,10 @@ from steps.cluster.migration.record import Move, update
 from steps.cluster.migration.status import CHANNEL
 from steps.cluster.restores.recovery import remove_channel
 from steps.cluster.restores.state import ENDED_PHASES, ROLLED_BACK, read_restores
+from steps.core.advice import manual
 from steps.core.errors import StepError
 from steps.migration.source import Schemas, SourceServer, repeat_after_ddl
+from steps.runbooks.migrate_in.rehearsal import labels_obstacle
 
 
 class MoveDump(RunDump):
@@ -43,20 +49,38 @@ def copy_schemas(kube: Kube, move: Move, source: SourceServer, parallel: int) ->
     with dump_of(kube, move, parallel) as dump:
         if not move.file:
             take = partial(source.snapshot, schemas)
-            taken = repeat_after_ddl(lambda: dump.write_snapshot(take, schemas, "the source", allow_ddl=True))
+            try:
+                taken = repeat_after_ddl(lambda: dump.write_snapshot(take, schemas, "the source", allow_ddl=True))
+            except LabelsNotShown as error:
+                obstacle = labels_obstacle(error)
+                raise StepError(f"{obstacle}.", None, obstacle.advice) from error
             move = update(kube, move, file=taken.binlog_file, offset=taken.binlog_position, json_types=True)
         if not move.executed:
             if not dump.is_complete():
                 raise StepError("The dump of the interrupted copy was deleted.", None, [move.start_over()])
+            with source.session() as theirs, find_primary(kube, move.cluster).session() as ours:
+                copy_time_zones(theirs, ours)
             load = partial(restore_from, dump.source, name=str(source), only=[], keep_events_disabled=True)
             load = partial(load, parallel=parallel, workflow=move.id)
             if missing := on_primary(kube, move.cluster, load, never_alone).missing_objects:
-                advice = [move.advice("If only a member is missing, continue the move."), move.start_over()]
-                raise StepError(f"The copy lacks {missing}. The log has the reasons.", None, advice)
+                raise _incomplete(kube, move, missing)
             with find_primary(kube, move.cluster).session() as connection:
                 move = update(kube, move, executed=str(executed(connection)))
         dump.delete()
     return move
+
+
+def _incomplete(kube: Kube, move: Move, missing: str) -> StepError:
+    with find_primary(kube, move.cluster).session() as connection:
+        own = [restore for restore in read_restores(connection) if restore.workflow == move.id]
+        rejected = [item for restore in own for item in read_missing(connection, restore.id)]
+    if not rejected:
+        return StepError(
+            f"The copy lacks {missing}.", None, [move.advice("Repair the cluster, and continue the move.")]
+        )
+    reasons = "; ".join(f"{item}: {without_row_values(item.reason)}" for item in rejected[:20])
+    change = manual("Change these objects on the source first.", f"MySQL has rejected {missing}.")
+    return StepError(f"The copy lacks {reasons}.", None, [change, move.start_over()])
 
 
 def end_attempt(primary: Target, move: Move, drop: Sequence[str] = ()) -> None:

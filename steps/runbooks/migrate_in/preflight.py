@@ -15,7 +15,11 @@ from steps.clients.mysql.name_pattern import suggestion
 from steps.cluster.health.storage import Volume, resize_advice
 from steps.core.advice import Advice
 from steps.core.report.text import format_bytes, join_names
+from steps.migration.channel import ANONYMOUS_MODES
+from steps.migration.obstacle import Obstacle
+from steps.migration.provider import is_azure, setting_obstacle
 from steps.migration.source import Schemas, SourceServer, is_replica, read_privileges
+from steps.migration.table_cures import unfit_table
 
 PRIVILEGES = ("SELECT", "SHOW VIEW", "TRIGGER", "EVENT", "PROCESS", "REPLICATION SLAVE", "REPLICATION CLIENT")
 OLDEST = (8, 0, 21)
@@ -24,8 +28,6 @@ BYTES_PER_HOUR = 5 * 2**30
 """A low estimate of the copy's speed. The source must keep its binlogs for the whole copy, and for at least a day."""
 UNSUPPORTED = "Tiphys cannot follow MariaDB, or MySQL before 8.0.21: make a dump, and load it with tiphys import"
 
-_BEHAVIOR = ["sql_mode", "time_zone", "collation_server", "transaction_isolation", "mandatory_roles"]
-_BEHAVIOR += ["activate_all_roles_on_login", "explicit_defaults_for_timestamp"]
 _SIZES = "SELECT table_schema, SUM(data_length + index_length) FROM information_schema.tables GROUP BY 1"
 _RDS_HOURS = "SELECT value FROM mysql.rds_configuration WHERE name = 'binlog retention hours'"
 _FULL_TEXT = "SELECT DISTINCT table_schema FROM information_schema.statistics WHERE index_type = 'FULLTEXT'"
@@ -49,12 +51,12 @@ class Preflight:
 
     def account(self) -> Iterator[str]:
         if missing := ", ".join(name for name in PRIVILEGES if name not in self.privileges):
-            yield f"the account lacks privileges; run on the source: GRANT {missing} ON *.* TO {self.login}"
+            yield Obstacle.on_source("the account lacks privileges", f"GRANT {missing} ON *.* TO {self.login}")
         for (grant,) in query(self.source, "SHOW GRANTS"):
             if found := re.match(rf"REVOKE (.*?) ON ({QUOTED_NAME})", grant):
                 lost = ", ".join(name for name in PRIVILEGES if name in found[1].split(", "))
                 if lost and self.schemas.schema(unquoted(found[2])):
-                    yield f"a REVOKE hides objects; run on the source: GRANT {lost} ON {found[2]}.* TO {self.login}"
+                    yield Obstacle.on_source("a REVOKE hides objects", f"GRANT {lost} ON {found[2]}.* TO {self.login}")
 
     def settings(self) -> Iterator[str]:
         if max(release_of(self.version), (8, 4)) > release_of(self.ours["version"]):
@@ -80,25 +82,29 @@ class Preflight:
     def replication(self, server_ids: Sequence[str]) -> Iterator[str]:
         theirs = self.theirs
         if theirs["binlog_format"] != "ROW":
-            yield (
-                f"binlog_format is {theirs['binlog_format']}; reconnect the clients after you run on the source: "
-                "SET PERSIST binlog_format = 'ROW'"
+            seen = f"binlog_format is {theirs['binlog_format']}, and the clients must reconnect after it is changed"
+            yield setting_obstacle(theirs, seen, "binlog_format", "ROW")
+        if theirs["gtid_mode"] not in ("ON", *ANONYMOUS_MODES):
+            yield setting_obstacle(
+                theirs, f"the source has gtid_mode={theirs['gtid_mode']}", "gtid_mode", "OFF_PERMISSIVE"
             )
-        if theirs["gtid_mode"] not in ("ON", "OFF"):
-            yield f"the source has gtid_mode={theirs['gtid_mode']}: change it to ON or OFF"
         if theirs["server_id"] in ("0", *server_ids):
             yield f"the source's server_id {theirs['server_id']} is 0 or that of a member: change it"
         if len(self.server.credentials.password.encode()) > MAX_PASSWORD_BYTES:
             yield f"replication accepts a password of at most {MAX_PASSWORD_BYTES} bytes: set a shorter one"
         hours = max(24, self.size // BYTES_PER_HOUR)
         seconds = int(theirs["binlog_expire_logs_seconds"]) or 86400 * int(theirs.get("expire_logs_days", 0))
-        too_soon = "the binlogs expire too soon; run on the source:"
+        too_soon = "the binlogs expire too soon"
+        is_purged_soon = 0 < seconds < 3600 * hours and theirs.get("binlog_expire_logs_auto_purge") != "OFF"
+        is_purged_at_once = seconds == 0 and is_azure(theirs)  # Elsewhere, 0 means that binlogs never expire.
         if "SELECT" in self.privileges and query(self.source, "SHOW TABLES FROM mysql LIKE 'rds_configuration'"):
             hours = min(hours, 168)  # The maximum of RDS.
             if any(int(value or 0) < hours for (value,) in query(self.source, _RDS_HOURS)):
-                yield f"{too_soon} CALL mysql.rds_set_configuration('binlog retention hours', {hours})"
-        elif 0 < seconds < 3600 * hours and theirs.get("binlog_expire_logs_auto_purge") != "OFF":
-            yield f"{too_soon} SET PERSIST binlog_expire_logs_seconds = {3600 * hours}"
+                yield Obstacle.on_source(
+                    too_soon, f"CALL mysql.rds_set_configuration('binlog retention hours', {hours})"
+                )
+        elif is_purged_soon or is_purged_at_once:
+            yield setting_obstacle(theirs, too_soon, "binlog_expire_logs_seconds", 3600 * hours)
 
     def objects(self) -> Iterator[str]:
         names = Schemas().on(self.source)
@@ -109,15 +115,7 @@ class Preflight:
         catalog = read_schemas(self.source, self.schemas)
         if not catalog and "SELECT" in self.privileges:
             yield "the source has no schema to copy: check its Secret, include and exclude"
-        tables = {f"{quoted(each.schema)}.{quoted(each.name)}": each for schema in catalog for each in schema.tables}
-        key = "ADD my_row_id BIGINT UNSIGNED AUTO_INCREMENT INVISIBLE PRIMARY KEY"
-        for problem, change, found in (
-            ("are not InnoDB tables", "ENGINE = InnoDB", [n for n, t in tables.items() if t.engine != "InnoDB"]),
-            ("have no primary key", key, [name for name, table in tables.items() if not table.has_key]),
-        ):
-            if found:
-                cure = f"for each, run on the source: ALTER TABLE {found[0]} {change}"
-                yield f"these {problem}: {join_names(found, 100)}; {cure}"
+        yield from filter(None, (unfit_table(self.source, table) for schema in catalog for table in schema.tables))
         views = [f"{schema.name}.{view}" for schema in catalog for view in schema.broken_views]
         if views and "SELECT" in self.privileges:
             yield f"these views are invalid: {join_names(views, 100)}; correct or drop them on the source"
@@ -151,8 +149,6 @@ class Preflight:
             )
         if release_of(self.version) < (8, 4) < release_of(self.ours["version"]):
             yield "Oracle does not support replication from MySQL 8.0 to 9. Prefer a cluster of 8.4."
-        if others := [f"{name}={self.theirs[name]}" for name in _BEHAVIOR if self.theirs[name] != self.ours[name]]:
-            yield f"Only the source has {'; '.join(others)}. If applications depend on that, apply it with set-config."
 
 
 def _stored_bytes(connection: Connection, schemas: Schemas) -> int:

@@ -6,8 +6,9 @@ RUNBOOK = Declaration(
     name="migrate-in",
     lock=BACKUP,  # A copy can take hours, for which a repair must not wait.
     changes=("data", "settings"),
-    dry_run="Lists every obstacle on the source and the cluster, and prints the plan.",
+    dry_run="Rehearses the move without rows, lists the obstacles, and prints the plan.",
     during_move=True,
+    account="tiphys-verifications",
 )
 
 STEPS = {"migrate-in": ("steps.runbooks.migrate_in.step:migrate_in", "Copy a running server, and follow it.")}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from uuid import uuid4
@@ -13,7 +13,9 @@ import click
 from steps.backups.loading.disabled_events import read_events
 from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
+from steps.backups.loading.settings import STRICT_MODE_FIX, has_strict_secondary
 from steps.backups.loading.strict_mode import strict_mode_advice, strict_mode_obstacle
+from steps.backups.scratch.likeness import missing_time_zones
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.held_gtids import executed
@@ -27,23 +29,28 @@ from steps.cluster.migration.status import CHANNEL, read_status
 from steps.cluster.replication_wait import wait_until_applied
 from steps.cluster.restores.recovery import remove_channel
 from steps.cluster.topology import read_topology, server_addresses
-from steps.core.advice import Risk, offer
+from steps.core.advice import Advice, Risk, offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError
 from steps.core.parameters import OBJECT_NAME
-from steps.core.report.text import format_bytes, join_names, wrapped
+from steps.core.report.text import counted, format_bytes, join_names, wrapped
 from steps.core.submission import submit
-from steps.migration.accounts import choose_accounts, copy_accounts
+from steps.core.termination import fail_on_sigterm
+from steps.migration.accounts import Accounts, choose_accounts, copy_accounts
 from steps.migration.channel import exclusive, open_channel
 from steps.migration.ending import clear_members, open_cluster
-from steps.migration.other_writers import find_other_writers
+from steps.migration.logins import HOST_MAP, parse_host_map
+from steps.migration.obstacle import FUNCTIONS, TIME_ZONE, cures
 from steps.migration.source import Schemas, SourceServer
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.migrate_in.copy import copy_schemas, dump_of, end_attempt
 from steps.runbooks.migrate_in.preflight import UNSUPPORTED, Preflight
+from steps.runbooks.migrate_in.rehearsal import NOT_REHEARSED, Rehearsal, Rehearsed
+from steps.runbooks.migrate_in.review import Review
 from steps.runbooks.migrate_in.runbook import RUNBOOK
 
 SCHEMAS = NameList("patterns of schemas, separated by commas", "A-Za-z0-9_,*?$-", 2000, form="names")
+_ACCEPTABLE = (FUNCTIONS, TIME_ZONE)
 _FOREIGN_SERVER = (1193, 1273)
 """The errors with which MariaDB and old versions of MySQL reject the variables or the collation of a new session."""
 
@@ -67,6 +74,16 @@ class MigrateInOptions(shared.RunOptions):
         type=click.BOOL, default=False, help="End the move without a cut-over. The copy is kept."
     )
     dry_run: bool = option_field(shared.dry_run)
+    rehearse: bool = option_field(
+        type=click.BOOL, default=True, help="First try all definitions and accounts on a scratch server."
+    )
+    map_hosts: str | None = option_field(
+        type=HOST_MAP,
+        default=None,
+        help="New hosts for the copied accounts, such as localhost=% or app@localhost=10.%, separated by commas. Later "
+        "runs keep them.",
+    )
+    accept: str | None = option_field(shared.findings_option(shared.finding_names(FUNCTIONS), _ACCEPTABLE))
 
 
 @dataclass(frozen=True)
@@ -84,6 +101,7 @@ class _Found:
         previous: The record of the unfinished move before this run, if any.
         is_new: Whether the run takes a new copy of the source.
         dropped: The schemas of an earlier copy, which it drops first.
+        later_cures: The cures for what would make the cut-over refuse.
     """
 
     move: Move
@@ -91,6 +109,7 @@ class _Found:
     previous: Move | None = None
     is_new: bool = False
     dropped: Sequence[str] = ()
+    later_cures: Sequence[Advice] = ()
 
 
 class MoveChange(Change[MigrateInOptions, MigrateInOutputs, _Found]):
@@ -135,7 +154,8 @@ class MoveChange(Change[MigrateInOptions, MigrateInOutputs, _Found]):
 
     def describe_refusal(self, plan: Plan[_Found]) -> str:
         self.verdict = "refused"
-        return super().describe_refusal(plan)
+        warnings = [line for each in plan.warnings for line in wrapped(f"warning: {each}")]
+        return "\n".join([super().describe_refusal(plan), *warnings])
 
     def outputs(self, summary: str, found: _Found | None) -> MigrateInOutputs:
         result = "\n".join(line for text in self.result.splitlines() for line in wrapped(text))
@@ -155,6 +175,7 @@ class Follow(MoveChange):
         ended = None if move else last_move(self.resource)
         if ended and ended.run == self.workflow:  # This is a retry of a run with follow=false.
             return Plan(found=_Found(move=ended), nothing_to_do="The copy is complete.")
+        shared.accepted_findings(self.options.accept, _ACCEPTABLE)
         secret = self.options.source or (move.secret if move else "")
         if not secret:
             raise BadParameters("Set source to the name of a Secret with host, port, user and password.")
@@ -186,24 +207,61 @@ class Follow(MoveChange):
             plan = self._plan_rest(check, previous)
         found = plan.found
         assert found is not None
-        refusals = [*check.account(), *plan.refusals]
-        warnings = list(check.warnings())
-        if "SELECT" in check.privileges:
-            accounts = choose_accounts(check.source, target, found.move)
-            refusals += accounts.obstacles
-            warnings += accounts.describe()
-            if self.options.follow:
-                others = find_other_writers(check.source)
-                warnings += [f"cut-over will refuse while {each}." for each in others.obstacles]
-                warnings += others.unchecked
+        plan = replace(plan, refusals=[*check.account(), *plan.refusals], warnings=list(check.warnings()))
         ending = f"follow {check.server} with the accounts locked" if self.options.follow else "end the move"
+        scope = [f"move in from {check.server}", *(f"drop {name}" for name in found.dropped)]
+        plan = replace(plan, actions=[*plan.actions, "copy the accounts", ending], scope=scope)
+        if "SELECT" in check.privileges:
+            plan = self._reviewed(plan, found, check, target)
+        return replace(plan, advice=[*plan.advice, *cures(plan.refusals)])
+
+    def _reviewed(self, plan: Plan[_Found], found: _Found, check: Preflight, target: Connection) -> Plan[_Found]:
+        accounts = choose_accounts(check.source, target, found.move)
+        review = Review(
+            source=check.source,
+            target=target,
+            cluster=self.snapshot,
+            move=found.move,
+            accounts=accounts,
+            is_new=found.is_new,
+            follows=self.options.follow,
+        )
+        review.check_accounts(parse_host_map(self.options.map_hosts or ""))
+        if self.options.follow:
+            review.check_other_writers()
+        is_refused = bool(plan.refusals or review.refusals or self.lock_refusals())
+        review.check_behavior(shared.accepted_findings(self.options.accept, _ACCEPTABLE))
+        rehearsed = self._rehearse(check, accounts, is_refused=is_refused) if found.is_new else Rehearsed()
+        renamed = [f"rename {'@'.join(old)} to {'@'.join(new)}" for new, old in accounts.origins.items()]
         return replace(
             plan,
-            refusals=refusals,
-            warnings=warnings,
-            actions=[*plan.actions, "copy the accounts", ending],
-            scope=[f"move in from {check.server}", *(f"drop {name}" for name in found.dropped)],
+            found=replace(found, later_cures=review.later_cures),
+            refusals=[*plan.refusals, *review.refusals, *rehearsed.obstacles],
+            warnings=[*plan.warnings, *review.warnings, *rehearsed.warnings],
+            details=wrapped(rehearsed.summary),
+            advice=[*plan.advice, *review.advice],
+            scope=[*(plan.scope or ()), *renamed],
         )
+
+    def _rehearse(self, check: Preflight, accounts: Accounts, *, is_refused: bool) -> Rehearsed:
+        if not self.options.rehearse:
+            return Rehearsed(warnings=[f"{NOT_REHEARSED}, because rehearse is false."])
+        if is_refused:  # Do not keep the user waiting for a scratch server.
+            return Rehearsed(warnings=[f"{NOT_REHEARSED}. The rehearsal starts when the other checks pass."])
+        rehearsal = Rehearsal(
+            self.kube, self.cluster, self.workflow, self._group, check.server, check.schemas, accounts
+        )
+        with fail_on_sigterm():
+            return rehearsal.run()
+
+    def _host_map(self, previous: Move | None) -> Mapping[str, str]:
+        if self.options.map_hosts:
+            return parse_host_map(self.options.map_hosts)
+        return previous.host_map if previous else {}
+
+    @property
+    def _group(self) -> Target:
+        return replace(self.primary, others=tuple(member.address for member in self.snapshot.topology.secondaries))
 
     def lock_refusals(self, found: _Found | None = None) -> list[str]:
         return lock_refusals(self.resource, self.workflow)
@@ -225,6 +283,7 @@ class Follow(MoveChange):
             skips_start=old.skips_start if old else any("skip_replica_start" in each.persisted for each in servers),
             accounts=old.accounts if old else (),
             unlock=old.unlock if old else (),
+            host_map=self._host_map(old),
         )
         refusals = [*check.settings(), *check.objects()]
         advice = []
@@ -239,18 +298,25 @@ class Follow(MoveChange):
         for reason, way in check.space(self.cluster, read_volumes(self.kube, pods, servers)):
             refusals.append(reason)
             advice.append(way)
-        group = replace(self.primary, others=tuple(member.address for member in self.snapshot.topology.secondaries))
-        if obstacle := strict_mode_obstacle(group, check.definitions()):
+        if obstacle := self._strict_mode_obstacle(check):
             refusals.append(obstacle)
             advice += strict_mode_advice(self.cluster)
         names = join_names(check.schemas.on(check.source))
         actions = [f"drop the cluster's copy of {name}" for name in dropped]
+        if "SELECT" in check.privileges and (zones := missing_time_zones(check.source, target)):
+            actions.append(f"copy {counted(len(zones), 'named time zone')} that the cluster lacks")
         actions += [f"copy {names} from MySQL {check.version} at {check.server} (about {format_bytes(check.size)})"]
         found = _Found(move=move, source=check.server, previous=old, is_new=True, dropped=dropped)
         return Plan(found=found, actions=actions, refusals=refusals, advice=advice)
 
+    def _strict_mode_obstacle(self, check: Preflight) -> str:
+        if check.theirs["innodb_strict_mode"] == "OFF" and has_strict_secondary(self._group):
+            seen = "the source has innodb_strict_mode=OFF, so it can create tables that the secondaries would reject"
+            return f"{seen}. {STRICT_MODE_FIX}"
+        return strict_mode_obstacle(self._group, check.definitions())
+
     def _plan_rest(self, check: Preflight, previous: Move) -> Plan[_Found]:
-        move = replace(previous, secret=check.server.secret, login=check.login)
+        move = replace(previous, secret=check.server.secret, login=check.login, host_map=self._host_map(previous))
         found = _Found(move=move, source=check.server, previous=previous)
         if check.theirs["server_uuid"] != move.server or check.schemas != Schemas.of(move):
             why = move.start_over().reason
@@ -281,6 +347,7 @@ class Follow(MoveChange):
         with source.session() as connection, self.primary.session() as target:
             accounts = choose_accounts(connection, target, move)
         move = copy_accounts(kube, move, self.primary, accounts)
+        offer(*found.later_cures)
         if self.options.follow:
             self._follow(update(kube, move, phase=Phase.FOLLOWING), source)
         else:

@@ -12,6 +12,7 @@ from steps.clients.mysql.connection import Connection, query, quoted
 from steps.cluster.application_account import PRIVILEGES
 from steps.cluster.application_login import ApplicationLogin, read_logins
 from steps.cluster.client import CLUSTERS, Kube
+from steps.cluster.function_calls import missing_call_warnings
 from steps.cluster.health.application_logins import judge_logins
 from steps.cluster.health.finding import advice_of
 from steps.cluster.operator.accounts import is_internal, names_in_secrets, sql_command
@@ -38,6 +39,10 @@ def conclude(kube: Kube, name: str, primary: Target, outputs: RestoreOutputs, *,
         created = _application_accounts(kube, name, connection, primary) if is_new else outputs.accounts_created
         restored = [login for login in logins if f"'{login.user}'@'%'" in created]
         new_secrets = [_secret_advice(connection, name, login) for login in restored if not login.secret]
+        broken_programs = missing_call_warnings(connection)
+    for warning in broken_programs:
+        log("warning-given", message=warning)
+        offer(manual("Install the function on each member, or change its callers.", warning))
     findings = judge_logins(_record_passwords(kube, kube.cluster(name), restored), logins)
     for finding in findings:
         log("warning-given", message=f"{finding.seen}: {finding.means}.")

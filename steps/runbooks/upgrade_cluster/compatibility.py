@@ -7,11 +7,11 @@ statements. The removed names, and the series that removed them, come from the r
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from steps.clients.mysql.option_file import loose_settings, settings_of
+from steps.cluster.function_calls import Call, calls_in
 from steps.cluster.version_path import Finding, Version
 from steps.core.report.text import join_names
 
@@ -237,9 +237,7 @@ def _code(inventory: Inventory, current: Version, target: Version) -> list[Findi
     removed = removed_between(GONE_FUNCTIONS, current, target)
     findings = []
     for name, series in removed.items():
-        callers = sorted(
-            obj for obj, text in inventory.code.items() if re.search(rf"\b{name}`?\s*\(", text, re.IGNORECASE)
-        )
+        callers = sorted(label for label, text in inventory.code.items() if Call("", name) in calls_in(text))
         if callers:
             names = join_names(callers, 5)
             means = f"the function was removed in {series}; use SHA2() instead"

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.option_file import same_value, settings_of
 from steps.cluster.client import Kube
+from steps.cluster.function_calls import read_programs
 from steps.cluster.operator import names
 from steps.cluster.operator.names import SYSTEM_SCHEMAS
 from steps.cluster.resource import Cluster
@@ -22,17 +23,9 @@ ACCOUNTS_SQL = (
     "SELECT plugin, CONCAT(user, '@', host) FROM mysql.user"
     " WHERE user NOT IN ('mysql.sys', 'mysql.session', 'mysql.infoschema') ORDER BY user, host"
 )
-CODE_SQL = (
-    f"SELECT CONCAT('view ', table_schema, '.', table_name), view_definition FROM information_schema.views"
-    f" WHERE table_schema NOT IN {SYSTEM_SCHEMAS}"
-    f" UNION ALL SELECT CONCAT(LOWER(routine_type), ' ', routine_schema, '.', routine_name), routine_definition"
-    f" FROM information_schema.routines WHERE routine_schema NOT IN {SYSTEM_SCHEMAS}"
-    f" UNION ALL SELECT CONCAT('trigger ', trigger_schema, '.', trigger_name), action_statement"
-    f" FROM information_schema.triggers WHERE trigger_schema NOT IN {SYSTEM_SCHEMAS}"
-    f" UNION ALL SELECT CONCAT('event ', event_schema, '.', event_name), event_definition"
-    f" FROM information_schema.events WHERE event_schema NOT IN {SYSTEM_SCHEMAS}"
-    f" UNION ALL SELECT CONCAT('column ', table_schema, '.', table_name, '.', column_name),"
-    f" CONCAT(COALESCE(generation_expression, ''), ' ', COALESCE(column_default, '')) FROM information_schema.columns"
+_EXPRESSIONS_SQL = (
+    f"SELECT CONCAT('column ', table_schema, '.', table_name, '.', column_name),"
+    f" CONCAT(COALESCE(generation_expression, ''), ', ', COALESCE(column_default, '')) FROM information_schema.columns"
     f" WHERE table_schema NOT IN {SYSTEM_SCHEMAS}"
     f" AND (generation_expression <> '' OR extra LIKE '%DEFAULT_GENERATED%')"
     f" UNION ALL SELECT CONCAT('check ', constraint_schema, '.', constraint_name), check_clause"
@@ -78,7 +71,8 @@ def inspect_servers(kube: Kube, cluster: Cluster, topology: Topology, credential
         with session(primary.address, SERVER_PORT, credentials, what=f"primary {primary.pod}") as connection:
             for plugin, account in query(connection, ACCOUNTS_SQL):
                 accounts.setdefault(str(plugin), []).append(str(account))
-            code = {str(label): str(text or "") for label, text in query(connection, CODE_SQL)}
+            code = {str(label): str(text or "") for label, text in query(connection, _EXPRESSIONS_SQL)}
+            code |= {each.label: each.text for each in read_programs(connection)}
     differences = drift(cnf["spec.mycnf"], files.get(CLUSTER_CNF)) if CLUSTER_CNF in files else ()
     return Inventory(
         cnf=cnf,

@@ -43,7 +43,7 @@ def call(command, **parameters):
 
 
 def migrate(**parameters):
-    return call(migrate_in, **{"source": "old"} | parameters)
+    return call(migrate_in, **{"source": "old", "rehearse": False} | parameters)
 
 
 def compare(**parameters):
@@ -56,7 +56,8 @@ def switch(**parameters):
 
 def follow(entry):
     """Run the first step of the runbook that an advice names."""
-    return call(steps_of(entry.runbook)[0], **entry.parameters)
+    without_operator = {"rehearse": False} if entry.runbook == "migrate-in" else {}
+    return call(steps_of(entry.runbook)[0], **without_operator | dict(entry.parameters))
 
 
 def can_write(server, login=APP):

@@ -36,6 +36,13 @@ rules:
   - apiGroups:
       - ''
     resources:
+      - pods/exec
+    verbs:
+      - get
+      - create
+  - apiGroups:
+      - ''
+    resources:
       - pods
     verbs:
       - list

@@ -7,7 +7,8 @@ metadata:
     tiphys.dev/about: |
       Copies the schemas and accounts of a running MySQL server into an empty cluster, without changing the source or stopping
       its writers. The cluster then replicates from it until `cut-over`, with the accounts locked and the events disabled. Run
-      it again to continue after an interruption or a failover. `dry-run` lists every obstacle.
+      it again to continue after an interruption or a failover. Before it copies a row, it tries all definitions and
+      accounts on a scratch server.
     workflows.argoproj.io/description: Copies a running server, and follows it.
     workflows.argoproj.io/title: Move in from a server
   labels:
@@ -61,6 +62,18 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: rehearse
+        description: First try all definitions and accounts on a scratch server.
+        enum:
+          - "true"
+          - "false"
+        value: "true"
+      - name: map-hosts
+        description: New hosts for the copied accounts, such as localhost=% or app@localhost=10.%, separated by commas. Later runs keep them.
+        value: ''
+      - name: accept
+        description: 'Findings to ignore, separated by commas: functions, time-zone. Each finding explains its consequence.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: migrate-in-gate
@@ -104,7 +117,7 @@ spec:
     runAsUser: 65532
     seccompProfile:
       type: RuntimeDefault
-  serviceAccountName: tiphys-runbooks
+  serviceAccountName: tiphys-verifications
   templates:
     - metadata:
         annotations:
@@ -128,6 +141,9 @@ spec:
           - "--start-over={{inputs.parameters.start-over}}"
           - "--abandon={{inputs.parameters.abandon}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--rehearse={{inputs.parameters.rehearse}}"
+          - "--map-hosts={{inputs.parameters.map-hosts}}"
+          - "--accept={{inputs.parameters.accept}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -301,6 +317,9 @@ spec:
           - name: start-over
           - name: abandon
           - name: dry-run
+          - name: rehearse
+          - name: map-hosts
+          - name: accept
           - name: can-ask
             value: "false"
       outputs:
@@ -504,6 +523,12 @@ spec:
                   value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: rehearse
+                  value: '{{workflow.parameters.rehearse}}'
+                - name: map-hosts
+                  value: '{{workflow.parameters.map-hosts}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
             template: migrate-in-gate-migrate-in-run
@@ -535,6 +560,9 @@ spec:
           - name: start-over
           - name: abandon
           - name: dry-run
+          - name: rehearse
+          - name: map-hosts
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -571,6 +599,12 @@ spec:
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: rehearse
+                  value: '{{inputs.parameters.rehearse}}'
+                - name: map-hosts
+                  value: '{{inputs.parameters.map-hosts}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: migrate-in-gate-migrate-in-run-slot
@@ -590,6 +624,9 @@ spec:
           - name: start-over
           - name: abandon
           - name: dry-run
+          - name: rehearse
+          - name: map-hosts
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -626,6 +663,12 @@ spec:
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: rehearse
+                  value: '{{inputs.parameters.rehearse}}'
+                - name: map-hosts
+                  value: '{{inputs.parameters.map-hosts}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: migrate-in

@@ -7,13 +7,12 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
-from steps.backups.dump_format.source_settings import LIMITS, RESULTS
 from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS
 from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
-from steps.backups.loading.temporary_settings import typed
 from steps.backups.scratch import cluster as scratch_cluster
 from steps.backups.scratch.dump import RunDump
+from steps.backups.scratch.likeness import copy_settings
 from steps.backups.scratch.records import VerificationRequest, now
 from steps.clients.mysql.connection import Connection, query, session
 from steps.clients.s3.bucket import Bucket
@@ -30,8 +29,6 @@ _RIGHTS = (
     "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, REFERENCES, INDEX, ALTER, CREATE TEMPORARY TABLES, LOCK TABLES,"
     " EXECUTE, CREATE VIEW, SHOW VIEW, CREATE ROUTINE, ALTER ROUTINE, EVENT, TRIGGER"
 )
-_COPIED = ["sql_mode", "collation_server", "time_zone", "explicit_defaults_for_timestamp", "group_concat_max_len"]
-_COPIED += ["lc_time_names", "block_encryption_mode", "cte_max_recursion_depth", "max_sp_recursion_depth"]
 _FIXED = (
     "partial_revokes = 1, log_bin_trust_function_creators = 1, innodb_flush_log_at_trx_commit = 0, init_connect = '',"
     " sql_require_primary_key = 0, sql_generate_invisible_primary_key = 0, max_error_count = 65535"
@@ -53,11 +50,7 @@ class Scratch(NamedTuple):
 def configure(admin: Connection, live: Connection) -> None:
     """Give the scratch server the cluster's settings and time zones, and an account without rights on the server."""
     query(admin, "SET sql_log_bin = 0")
-    for (table,) in query(live, "SHOW TABLES IN mysql LIKE 'time_zone%'"):
-        if not query(admin, f"TABLE mysql.{table} LIMIT 1") and (rows := query(live, f"TABLE mysql.{table}")):
-            admin.cursor().executemany(f"INSERT INTO mysql.{table} VALUES ({','.join(['%s'] * len(rows[0]))})", rows)
-    for name, value in query(live, f"SHOW GLOBAL VARIABLES WHERE variable_name IN {(*_COPIED, *RESULTS, *LIMITS)}"):
-        query(admin, f"SET GLOBAL {name} = %s", [typed(value)])
+    copy_settings(live, admin)
     query(admin, f"SET innodb_strict_mode = DEFAULT, GLOBAL {_FIXED}")
     scratch_cluster.stop_events(admin)
     query(admin, f"CREATE USER {ACCOUNT} IDENTIFIED BY RANDOM PASSWORD")

@@ -256,6 +256,12 @@ def test_binary_data_without_an_introducer_is_not_reported_as_changed(group, buc
 
 
 @pytest.mark.variation
+def test_call_of_a_missing_function_is_noted(group, bucket, sql):
+    (note,) = import_text(bucket, group, "CREATE PROCEDURE p() DO gone();", schema="shop").notes
+    assert "lacks GONE(), so these fail when they run: procedure shop.p" in note
+
+
+@pytest.mark.variation
 def test_routine_keeps_the_collation_that_its_schema_had(group, bucket, sql):
     text = """CREATE DATABASE shop COLLATE utf8mb4_bin; ALTER DATABASE shop COLLATE latin1_bin;
         CREATE PROCEDURE shop.p(a TEXT) DO a; ALTER DATABASE shop COLLATE utf8mb4_bin;"""

@@ -120,3 +120,12 @@ def test_only_schemas_of_others_cause_skipped_accounts(group, kube, bucket):
     sql(group[0], "DROP USER shop", "CREATE SCHEMA crm")
     outputs, _ = run("restore", backup=name, replace=True)
     assert (outputs.accounts_created, outputs.accounts_skipped) == ("", "'shop'@'%'")
+
+
+@pytest.mark.variation
+def test_restore_names_a_program_that_calls_a_missing_function(group, kube, bucket):
+    sql(group[0], "CREATE PROCEDURE shop.p() DO gone()")
+    name = backup(kube, bucket)
+    sql(group[0], "DROP SCHEMA shop")
+    _, (warning,) = run("restore", backup=name)
+    assert "lacks GONE(), so these fail when they run: procedure shop.p" in warning.reason

@@ -215,8 +215,10 @@ def test_lag_that_remains_after_the_comparison_is_refused(sides, monkeypatch):
 @pytest.mark.variation
 def test_source_that_a_person_makes_read_only_must_really_have_stopped(sides, monkeypatch):
     imitate_rds(sides.source)
+    with pytest.raises(StepError, match="not made read-only within wait-seconds") as failed:
+        switch(wait_seconds=0)
     sql(sides.source, "GRANT CONNECTION_ADMIN ON *.* TO writer", "SET GLOBAL read_only = 1")
-    with pytest.raises(StepError, match=r"not enough while app@%.*make it writable again") as failed:
+    with pytest.raises(Refused, match="read_only does not stop app@%"):
         switch(wait_seconds=0)
     sql(sides.source, "REVOKE CONNECTION_ADMIN ON *.* FROM writer")
     after_first_call(monkeypatch, step, "_raise_counters", lambda: sql(sides.source, "DELETE FROM shop.fixed"))

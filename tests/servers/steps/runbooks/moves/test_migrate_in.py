@@ -23,6 +23,7 @@ from steps.migration.source import Schemas, SourceServer
 from steps.runbooks.migrate_in import preflight, step
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.moving_shop import open_shop, repeating, restart, source_server, sql
+from tests.help.runbooks.move_cures import run_printed
 from tests.help.runbooks.moves import call, can_write, compare, follow, kill_after, migrate, switch
 from tests.help.suite.selection import soak_but
 from tests.help.waiting import eventually
@@ -57,9 +58,7 @@ def test_preflight_lists_all_obstacles_and_its_statements_remove_them(sides):
     with pytest.raises(Refused, match="already has data in other") as refused:
         migrate()
     assert before == [sql(each, "SHOW BINARY LOGS") for each in (sides.source, sides.target)] and not sides.move
-    cures = re.findall(r"run on the source: ([^;]*)", str(refused.value).rstrip("."))
-    assert len(cures) == 6
-    sql(sides.source, *cures)
+    assert [run_printed(each.manual, sides.source, None) for each in refused.value.advice] == [True] * 6
     sql(sides.target, "DROP DATABASE other")
     assert "are not verified" in migrate(dry_run=True).summary and not sides.move
     assert follow(*advice.take_offered()).verdict == "following"
@@ -248,8 +247,9 @@ def test_broken_channel_names_the_error_and_other_schemas_need_a_new_start(sides
     migrate()
     sql(sides.source, "CREATE DATABASE new", "CREATE TABLE new.keyless (n INT)", "INSERT INTO new.keyless VALUES (1)")
     eventually(lambda: "has stopped (error " in sides.finding().seen, "the applier to stop")
-    with pytest.raises(StepError, match="requirements by an external plugin"):
+    with pytest.raises(StepError, match="Table keyless does not have any PRIMARY KEY") as failed:
         follow(sides.finding().advice[0])
+    assert [each.parameters["start-over"] for each in failed.value.advice] == ["true"]
     with pytest.raises(Refused, match="other schemas") as refused:
         migrate(exclude="new")
     follow(*refused.value.advice)

@@ -1,0 +1,96 @@
+"""Finds the copied accounts that cannot log in through a Router. It reads their definitions, and tries no login."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping
+from ipaddress import ip_address, ip_network
+
+from steps.backups.dump_format.ddl_writer import sql_account
+from steps.clients.mysql.connection import Connection, query
+from steps.cluster.migration.record import Move
+from steps.cluster.topology import server_addresses
+from steps.cluster.waiting import ClusterSnapshot
+from steps.core.errors import BadParameters
+from steps.core.parameters import Text
+from steps.core.report.text import join_names
+from steps.core.submission import submit
+from steps.migration.accounts import Account, Accounts
+from steps.migration.obstacle import LOGINS, Obstacle
+
+HOST_MAP = Text("pairs such as localhost=%, separated by commas", "A-Za-z0-9_$.%:/@=, -", 4000)
+_REQUIREMENTS = "SELECT CAST(user AS CHAR), CAST(host AS CHAR), CAST(plugin AS CHAR), ssl_type FROM mysql.user"
+_ANY_HOST = "%"
+
+
+def parse_host_map(text: str) -> dict[str, str]:
+    """Parse ``HOST=NEW`` and ``USER@HOST=NEW``, separated by commas."""
+    hosts = {}
+    for pair in filter(str.strip, text.split(",")):
+        old, _, new = (part.strip() for part in pair.partition("="))
+        if not old or not re.fullmatch(r"[\w.%:/-]+", new):
+            raise BadParameters(f"map-hosts: {pair.strip()!r} is invalid. Write localhost=% or app@localhost=10.%.")
+        user, at, host = old.rpartition("@")
+        hosts[f"{user}{at}{host.lower()}"] = new.lower()
+    return hosts
+
+
+def login_obstacles(source: Connection, accounts: Accounts, move: Move, cluster: ClusterSnapshot) -> Iterator[Obstacle]:
+    # Without Routers, the servers' addresses show which network the pods are in.
+    routers = list(server_addresses(cluster.routers or cluster.servers).values())
+    copied = [account for account in accounts.unlock if account in accounts.wanted]
+    reachable = {user: host for user, host in accounts.unlock if _admits_all(host, routers)}
+    to_map: dict[str, Account] = {}
+    for account in copied:
+        user, host = account
+        if _admits_all(host, routers):
+            continue
+        if user in reachable or user in to_map:
+            other = f"{user}@{reachable.get(user, _ANY_HOST)}"
+            seen = f"through a Router, the clients of {user}@{host} would log in as {other}"
+            yield Obstacle.of(seen, "check that its password and privileges suit them", name=LOGINS)
+        else:
+            to_map[user] = accounts.origins.get(account, account)
+    if to_map:
+        yield _unreachable(to_map.values(), move)
+    origins = {accounts.origins.get(account, account) for account in copied}
+    for user, host, plugin, tls in query(source, _REQUIREMENTS):
+        if (user, host) in origins:
+            yield from _requirement_obstacles((user, host), plugin, tls)
+
+
+def _admits_all(host: str, addresses: Collection[str]) -> bool:
+    """Return whether an account's host matches every Router, also after the pods have got new addresses."""
+    if "/" in host:
+        try:
+            return all(ip_address(each) in ip_network(host, strict=False) for each in addresses)
+        except ValueError:
+            return False
+    pattern = re.escape(host).replace("%", ".*").replace("_", ".")
+    return "%" in host and all(re.fullmatch(pattern, each) for each in addresses)
+
+
+def _unreachable(accounts: Collection[Account], move: Move) -> Obstacle:
+    names = ["@".join(account) for account in accounts]
+    seen = f"the servers see a Router's address, so these accounts cannot log in: {join_names(names, 50)}"
+    pairs = _as_parameter({**move.host_map, **dict.fromkeys(names, _ANY_HOST)})
+    if HOST_MAP.problem(pairs):
+        return Obstacle.of(seen, "change their hosts with the parameter map-hosts of migrate-in", name=LOGINS)
+    why = f"Let {join_names(names)} log in from any host. The servers see only the address of a Router."
+    advice = submit("migrate-in", why, cluster=move.cluster, source=move.secret, map_hosts=pairs)
+    return Obstacle.of(seen, f"run migrate-in with map-hosts={pairs}", advice, name=LOGINS)
+
+
+def _as_parameter(hosts: Mapping[str, str]) -> str:
+    return ",".join(f"{old}={new}" for old, new in hosts.items())
+
+
+def _requirement_obstacles(account: Account, plugin: str, tls: str) -> Iterator[Obstacle]:
+    name = "@".join(account)
+    if plugin == "auth_socket":
+        seen = f"{name} is identified by its Unix socket, which a Router does not pass on"
+        yield Obstacle.of(seen, "give it a password on the source", name=LOGINS)
+    if tls in ("X509", "SPECIFIED"):
+        seen = f"{name} requires a client certificate or a cipher, but a Router makes its own TLS connection"
+        cure = "if its password is enough, run on the source"
+        yield Obstacle.on_source(seen, f"ALTER USER {sql_account(account)} REQUIRE SSL", cure=cure, name=LOGINS)

@@ -1,0 +1,185 @@
+"""Rehearses a move without rows on a scratch server, so that MySQL decides which definitions the cluster accepts."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+import mysql.connector
+
+from steps.backups.comparison.inventory import Inventory, ObjectName, read_inventory
+from steps.backups.dump_format.ddl_writer import LabelsNotShown
+from steps.backups.dump_format.metadata import RestorePlan, read_plan
+from steps.backups.dump_format.source import FolderSource
+from steps.backups.dump_format.source_settings import read_settings
+from steps.backups.dumping.dump import DumpOptions, write_definitions
+from steps.backups.loading import extensions
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.missing import MissingObject, read_missing
+from steps.backups.loading.primary import find_primary
+from steps.backups.loading.rows import Target
+from steps.backups.scratch import cluster as scratch_cluster
+from steps.backups.scratch.likeness import copy_settings, copy_time_zones
+from steps.backups.scratch.records import VerificationRequest, now
+from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.tokens import tokenize
+from steps.cluster.client import Kube
+from steps.cluster.locks import journal
+from steps.cluster.restores.state import read_restores
+from steps.core.errors import StepError
+from steps.core.log import log
+from steps.core.report.text import counted, join_names
+from steps.migration.accounts import Accounts, rejected_accounts
+from steps.migration.definitions import differences_of
+from steps.migration.obstacle import Obstacle
+from steps.migration.source import Schemas, SourceServer, repeat_after_ddl
+
+NOT_REHEARSED = "Whether the cluster accepts each table, view, stored program and account was not checked"
+_START_SECONDS = 600
+_SYNTAX_ERROR, _NO_KEYRING = 1064, 3185
+_UNKNOWN_TABLE = (1049, 1146)
+
+
+@dataclass(frozen=True)
+class Rehearsed:
+    """The result of a rehearsal.
+
+    Attributes:
+        warnings: Sentences about what was not checked, and about differences that do not stop a move.
+        summary: A sentence about what was tried.
+    """
+
+    obstacles: list[Obstacle] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+    summary: str = ""
+
+
+@dataclass(frozen=True)
+class Rehearsal:
+    """One rehearsal. It changes nothing on the source or on the cluster.
+
+    Attributes:
+        primary: The cluster's primary, with the addresses of the other members.
+    """
+
+    kube: Kube
+    cluster: str
+    workflow: str
+    primary: Target
+    source: SourceServer
+    schemas: Schemas
+    accounts: Accounts
+
+    def run(self) -> Rehearsed:
+        with tempfile.TemporaryDirectory() as folder, ExitStack() as stack:
+            dump = FolderSource(Path(folder))
+            try:
+                plan, theirs = repeat_after_ddl(lambda: self._read_source(dump))
+            except LabelsNotShown as error:
+                return Rehearsed([labels_obstacle(error)])
+            try:
+                scratch = stack.enter_context(self._scratch_server())
+            except StepError as error:
+                return Rehearsed(warnings=[f"{NOT_REHEARSED}, because no scratch server started. {error}"])
+            self._imitate_cluster(scratch)
+            restore_from(dump, scratch, name=str(self.source), only=[], keep_events_disabled=True, plan=plan)
+            return self._judge(scratch, theirs)
+
+    def _read_source(self, dump: FolderSource) -> tuple[RestorePlan, Inventory]:
+        options = DumpOptions("rehearsal", "", self.kube.namespace, "the source", self.schemas, frozenset(), 0)
+        with self.source.snapshot(self.schemas, 1) as snapshot:
+            write_definitions(dump.folder, snapshot, options)
+            inventory = read_inventory(snapshot.control, self.schemas)
+            settings = read_settings(snapshot.control)
+            snapshot.unlock()
+        if self.primary.others:  # The real load installs the source's plugins only on a single server.
+            settings = replace(settings, plugins={}, components=())
+        return replace(read_plan(dump), settings=settings), inventory
+
+    @contextmanager
+    def _scratch_server(self) -> Iterator[Target]:
+        """Start a server like the cluster's. If the step is killed, its retry or `reap` removes it."""
+        kube, workflow = self.kube, self.workflow
+        name = scratch_cluster.scratch_name(self.cluster, workflow)
+        with self.primary.session() as connection:
+            [(version,)] = query(connection, "SELECT @@version")
+        request = VerificationRequest(workflow, kube.namespace, self.cluster, "", "", "rehearsal", now(), scratch=name)
+        scratch_cluster.remove(kube, name, workflow)
+        try:
+            request = replace(request, server_version=version, timeout_seconds=_START_SECONDS)
+            scratch_cluster.start_scratch(kube, request, workflow)
+            yield find_primary(kube, name)
+        finally:
+            try:
+                scratch_cluster.remove(kube, name, workflow)
+                journal.remove(kube, workflow)
+            except StepError as error:
+                log("warning-given", message=f"The CronWorkflow reap will remove the scratch cluster {name}. {error}")
+
+    def _imitate_cluster(self, scratch: Target) -> None:
+        with scratch.session() as copy, self.primary.session() as live, self.source.session() as source:
+            scratch_cluster.stop_events(copy)
+            query(copy, "SET GLOBAL innodb_flush_log_at_trx_commit = 0, GLOBAL sync_binlog = 0")
+            extensions.install(copy, read_settings(live))
+            copy_settings(live, copy)
+            copy_time_zones(source, copy)
+
+    def _judge(self, scratch: Target, theirs: Inventory) -> Rehearsed:
+        with scratch.session() as connection:
+            missing = [item for restore in read_restores(connection) for item in read_missing(connection, restore.id)]
+            rejected = [item for item in missing if item.kind != "histogram"]
+            obstacles = [self._rejection(connection, item, theirs) for item in rejected]
+            ours = read_inventory(connection, self.schemas)
+        # An object that is absent has been reported above, or belongs to a table that has.
+        absent = theirs.definitions.keys() - ours.definitions.keys() if rejected else set()
+        differences, notes = differences_of(theirs, ours, ignored=absent)
+        cure = "create it again on the source, with a definition that both versions show in the same way"
+        obstacles += [Obstacle.of(f"in the rehearsal, {each}", cure) for each in differences]
+        obstacles += rejected_accounts(scratch, self.accounts)
+        tried = f"{counted(len(theirs.definitions), 'object')} and {counted(len(self.accounts.wanted), 'account')}"
+        return Rehearsed(obstacles, notes, f"The rehearsal has tried {tried} on a scratch server.")
+
+    def _rejection(self, scratch: Connection, item: MissingObject, theirs: Inventory) -> Obstacle:
+        version = ".".join(map(str, scratch.server_version or ()))
+        seen = f"MySQL {version} rejects {item} ({' '.join(item.reason.split()).rstrip('.')})"
+        name = _object_of(item, theirs)
+        if item.error_number == _NO_KEYRING and name:
+            cure = "deploy a cluster that has spec.keyring, or store the table unencrypted, and run on the source"
+            return Obstacle.on_source(seen, f"ALTER TABLE {name} ENCRYPTION = 'N'", cure=cure)
+        if item.error_number in _UNKNOWN_TABLE and item.kind == "view" and name:
+            cure = "move the objects that it uses too, or if nobody needs the view, run on the source"
+            return Obstacle.on_source(seen, f"DROP VIEW {name}", cure=cure)
+        if item.error_number == _SYNTAX_ERROR and name and (words := self._new_reserved_words(scratch, theirs, name)):
+            return Obstacle.of(seen, f"create it again on the source, with backticks around {join_names(words)}")
+        return Obstacle.of(seen, "change its definition on the source, or leave its schema out with exclude")
+
+    def _new_reserved_words(self, scratch: Connection, theirs: Inventory, name: ObjectName) -> list[str]:
+        tokens = (token for statement in theirs.definitions[name] for token in tokenize(statement.sql))
+        words = sorted({token.value for token in tokens if token.word.isidentifier()})
+        with self.source.session() as source:
+            return [word for word in words if _is_reserved(scratch, word) and not _is_reserved(source, word)]
+
+
+def _is_reserved(connection: Connection, word: str) -> bool:
+    """Ask the parser, because information_schema.keywords of MySQL 8.4.2 does not mark all reserved words."""
+    try:
+        query(connection, f"SELECT 1 AS {word}")
+    except mysql.connector.Error as error:
+        if error.errno != _SYNTAX_ERROR:
+            raise
+        return True
+    return False
+
+
+def labels_obstacle(error: LabelsNotShown) -> Obstacle:
+    return Obstacle.of(error.problem, "rename the value on the source, or leave its schema out with exclude")
+
+
+def _object_of(item: MissingObject, inventory: Inventory) -> ObjectName | None:
+    for name in inventory.definitions:
+        if name.kind == item.kind and item.name in (str(name), f"{name.schema}.{name.name}"):
+            return name
+    return None

@@ -1,0 +1,92 @@
+"""Finds what would fail late in a move, or would break an application after it. It only reads."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, field
+
+from steps.clients.mysql.connection import Connection
+from steps.cluster.config.native_password import NATIVE_PASSWORD, native_password_setting
+from steps.cluster.migration.record import Move
+from steps.cluster.restarts.restart_plan import too_few_servers
+from steps.cluster.waiting import ClusterSnapshot
+from steps.core.advice import Advice, Risk
+from steps.core.report.text import join_names
+from steps.core.submission import submit
+from steps.migration.accounts import Accounts
+from steps.migration.behavior import Behavior
+from steps.migration.logins import login_obstacles
+from steps.migration.obstacle import cures, split_accepted
+from steps.migration.other_writers import exempt_obstacles, find_other_writers
+from steps.migration.source import Schemas
+from steps.runbooks.migrate_in.runbook import RUNBOOK
+
+
+@dataclass(kw_only=True)
+class Review:
+    """Collects the results of the checks that are called.
+
+    Attributes:
+        is_new: Whether the run takes a new copy of the source.
+        follows: Whether the move will end with a cut-over.
+        advice: The cures that are not part of a refusal.
+        later_cures: The cures for what does not stop this run.
+    """
+
+    source: Connection
+    target: Connection
+    cluster: ClusterSnapshot
+    move: Move
+    accounts: Accounts
+    is_new: bool
+    follows: bool
+    refusals: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+    advice: list[Advice] = field(default_factory=list)
+    later_cures: list[Advice] = field(default_factory=list)
+
+    def check_accounts(self, requested_hosts: Collection[str]) -> None:
+        accounts = self.accounts
+        self.refusals += accounts.obstacles
+        self.warnings += accounts.describe()
+        mapped = {name for old in accounts.origins.values() for name in (old[1], "@".join(old))}
+        unused = [old for old in requested_hosts if old not in mapped]
+        if unused and not accounts.obstacles:
+            self.refusals.append(f"no account that can log in matches {join_names(unused)}: correct map-hosts")
+        if NATIVE_PASSWORD in accounts.lacking_plugins and native_password_setting(self.target):
+            self.advice.append(self._enable_native_password())
+
+    def _enable_native_password(self) -> Advice:
+        why = f"Enable {NATIVE_PASSWORD}, which restarts the servers. MySQL 9 no longer has it."
+        cluster = self.cluster.cluster
+        needs_outage = bool(too_few_servers(cluster.server_count))
+        settings = f"{NATIVE_PASSWORD}=ON"
+        return submit(
+            "set-config", why, Risk.DOWNTIME, cluster=cluster.name, settings=settings, allow_outage=needs_outage or None
+        )
+
+    def check_behavior(self, accepted: Collection[str]) -> None:
+        """Refuse what would spoil a new copy, and warn about what can be cured until the cut-over."""
+        behavior = Behavior(self.source, self.target, Schemas.of(self.move), self.cluster)
+        urgent = [*behavior.functions(), *behavior.system_time_zone()]
+        later = [*login_obstacles(self.source, self.accounts, self.move, self.cluster)]
+        later += behavior.settings(is_copied=not self.is_new)
+        if self.is_new:
+            refusals, warnings = split_accepted(urgent, accepted)
+            self.refusals += refusals
+            self.warnings += warnings
+        else:
+            later += urgent
+        start = "cut-over will refuse while" if self.follows else "The applications may fail, because"
+        self.warnings += [f"{start} {each}." for each in later]
+        # A move that has ended cannot copy its accounts again.
+        self.later_cures += [each for each in cures(later) if self.follows or each.runbook != RUNBOOK.name]
+
+    def check_other_writers(self) -> None:
+        others = find_other_writers(self.source)
+        # The copy would lack a prepared transaction, and its commit would then stop the channel.
+        if others.prepared and self.is_new:
+            self.refusals.append(others.prepared)
+        later = [each for each in others.obstacles if each not in self.refusals]
+        later += exempt_obstacles(self.source, self.accounts)
+        self.warnings += [*(f"cut-over will refuse while {each}." for each in later), *others.unchecked]
