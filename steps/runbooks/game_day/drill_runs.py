@@ -8,8 +8,9 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
+from steps.clients.kube.failures import failures_of
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import is_over, phase_of
+from steps.clients.kube.workflows import FAILED, is_over, nodes_of, phase_of
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.cluster.client import Kube
 from steps.core.errors import Refused
@@ -69,6 +70,13 @@ def set_owner(kube: Kube, parent: Object, child: Object) -> None:
     if not child["metadata"].get("ownerReferences"):
         with suppress(NotFound):
             kube.patch("workflows", name_of(child), {"metadata": {"ownerReferences": [owner]}})
+
+
+def failure_message(child: Object) -> str:
+    """Return the error of a drill's failed step, or else the run's own message, which rarely has the cause."""
+    failures = failures_of(nodes_of(child).values()) if phase_of(child) in FAILED else []
+    reasons = " ".join(each.reason for each in failures).rstrip(".")
+    return reasons or str((child.get("status") or {}).get("message") or "")
 
 
 def report_of(bucket: Bucket, child: DrillRun) -> dict[str, Any] | None:

@@ -43,7 +43,7 @@ from steps.drills import stop_drills
 from steps.drills.guards import is_switched_off, kill_switch_message, read_kill_switch
 from steps.drills.stop_drills import stopping
 from steps.runbooks.game_day import drill_runs, plan, state
-from steps.runbooks.game_day.drill_runs import report_of, set_owner
+from steps.runbooks.game_day.drill_runs import failure_message, report_of, set_owner
 from steps.runbooks.game_day.options import SequenceOptions
 from steps.runbooks.game_day.options import workflow as workflow_option
 from steps.runbooks.game_day.state import DrillRun, State, now
@@ -205,7 +205,7 @@ class GameDay:
                 child.phase, child.message = "Gone", "the drill's run was deleted"
                 return
             child.phase = phase_of(workflow)
-            child.message = child.message or str((workflow.get("status") or {}).get("message") or "")
+            child.message = child.message or failure_message(workflow)
             if is_over(workflow):
                 child.report, child.page = artifact_key(workflow, "report-json"), artifact_key(workflow, "report-html")
                 return
@@ -330,7 +330,7 @@ def finalize(kube: Kube, state: State) -> None:
             child.phase = child.phase or "Gone"
             continue
         child.phase = phase_of(workflow)
-        child.message = child.message or str((workflow.get("status") or {}).get("message") or "")
+        child.message = child.message or failure_message(workflow)
         child.report = child.report or artifact_key(workflow, "report-json")
         child.page = child.page or artifact_key(workflow, "report-html")
         if parent:

@@ -39,7 +39,7 @@ class DrillRun:
 
     Attributes:
         phase: Last observed Workflow phase.
-        message: The Workflow's status message, or the reason why it was stopped.
+        message: The reason why the Workflow has failed or was stopped, or else its status message.
         report: Bucket key of the drill's report.json. Empty if there is no report.
         page: Bucket key of the drill's report.html.
     """

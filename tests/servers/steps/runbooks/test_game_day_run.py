@@ -177,6 +177,19 @@ def test_on_failure_stop_skips_the_remaining_drills(
     assert sorted(day.state.looks) == [0, 1], "the cluster is checked after the last drill that ran"
 
 
+def test_refusal_of_a_drill_is_recorded(kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo]) -> None:
+    class Refusing(Argo):
+        def end(self, item: Object, verdict: str) -> None:
+            node = {"type": "Pod", "phase": "Failed", "message": "Error (exit code 3): Refused: it has one server."}
+            status = {"phase": "Failed", "message": "child 'n' failed", "nodes": {"n": node}}
+            self.kube.patch("workflows", item["metadata"]["name"], {"status": status})
+
+    argo(Refusing)
+    day = game_day(kube, own_moto_bucket, "crash")
+    day.run()
+    assert day.state.children[1].message == "Refused: it has one server"
+
+
 def test_no_drill_starts_on_an_unsteady_cluster(kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo]) -> None:
     controller = argo()
 
