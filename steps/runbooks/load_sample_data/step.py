@@ -13,7 +13,7 @@ from steps.cluster.operator import names
 from steps.cluster.replication_wait import wait_until_applied
 from steps.cluster.topology import Topology, read_topology
 from steps.core.declare import TargetOptions, option_field, parameter, step
-from steps.core.errors import StepError, Temporary
+from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log, progress
 from steps.core.parameters import Text
 from steps.orchestration.frame.change import Change, Plan
@@ -133,7 +133,7 @@ def load_sample_data(options: SampleDataOptions) -> LoadSampleDataOutputs:
     the same data, regardless of the number of connections. An interrupted load resumes where it stopped.
     """
     if options.schema.lower() in SYSTEM_SCHEMAS:
-        raise click.BadParameter(f"{options.schema} is a system schema", param_hint="--schema")
+        raise BadParameters(f"schema: {options.schema} is a system schema. Choose another name.")
     return SampleLoad(options).run()
 
 
