@@ -22,7 +22,7 @@ PAGE = PROJECT / "docs/python-api.md"
 @pytest.mark.variation
 def test_the_documented_runbook_plans_rolls_back_and_gives_advice(platform, demo, tmp_path):
     def is_read_only():
-        return "READ ONLY=1" in api.query(connection, "SHOW CREATE SCHEMA `custom runbook`")[0][1]
+        return "READ ONLY = 1" in api.query(connection, "SHOW CREATE SCHEMA `custom runbook`")[0][1]
 
     for code, name in re.findall(r"```python\n(# (\S+)\n.*?)```", PAGE.read_text(), re.DOTALL):
         code = code.replace("registry.example.com/freeze-schema:1", IMAGE).replace("/app/", f"{tmp_path}/")

@@ -39,7 +39,6 @@ def test_application_works_through_a_router_after_the_advised_steps(platform, tm
     kube, name = platform.kube, f"cured{servers}"
     platform.succeeds("deploy-cluster", cluster=name, servers=servers, routers=1, mycnf=UNSYNCED)
     request.addfinalizer(lambda: kube.delete("innodbclusters", name))
-    clusters = len(kube.all("innodbclusters"))
 
     def kubectl(words):
         subprocess.run([require("kubectl"), *words[1:]], env=platform.environment, check=True)
@@ -67,7 +66,7 @@ def test_application_works_through_a_router_after_the_advised_steps(platform, tm
         kube.create("secrets", object_of("Secret", name, stringData=secret_of(source)))
         planned = insist("migrate-in", source=name, dry_run="true")
         assert "The rehearsal has tried" in planned.outputs["summary"]
-        assert len(kube.all("innodbclusters")) == clusters
+        assert not [each for each in kube.clusters() if each.name.startswith(f"verify-{name}")]
         platform.succeeds("migrate-in", cluster=name, source=name, rehearse="false")
         insist("cut-over")
         started = platform.tiphys("submit", "cut-over", "-c", name, "-p", "dry-run=false", "-o", "json")

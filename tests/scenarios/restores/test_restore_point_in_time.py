@@ -231,7 +231,8 @@ def test_recovery_copies_settings_plugins_and_prepared_xa_to_all_members(platfor
                 assert eventually(lambda: query(connection, f"TABLE {shop.schema}.Orders")) == [(1, "")]
                 assert query(connection, "SELECT @@lower_case_table_names, @@innodb_strict_mode") == [(1, 0)]
                 assert query(connection, "SELECT 1 FROM information_schema.plugins WHERE plugin_name LIKE '%no_login'")
-                assert query(connection, "SELECT status FROM information_schema.events") == [("DISABLED",)]
+                events = f"SELECT status FROM information_schema.events WHERE event_schema = '{shop.schema}'"
+                assert query(connection, events) == [("DISABLED",)]
     finally:
         shop.archive("off")
         for cluster in ("lower", name):

@@ -50,7 +50,7 @@ def kube(group, kube):
 def fresh(kube, group, shop, monkeypatch):
     monkeypatch.setattr(read_facts, "ERRANT_SECONDS", 0.0)  # No client writes during these tests.
     # Nothing would restart these servers after a clone. The scenarios test it.
-    monkeypatch.setattr(Clone, "advance", lambda *_: "")
+    monkeypatch.setattr(Clone, "advance", lambda clone, _: setattr(clone, "is_complete", True))
     cluster_lock.release(kube, "demo", "rebuild-1")
     cluster_lock.release(kube, "demo", "failed-1")
     kube.label("innodbclusters", "demo", {"tiphys.dev/environment": None})
