@@ -107,6 +107,7 @@ bench: setup ## Run each benchmark that starts its own servers, at a small size
 	python bench/exact_copies.py indexes --megabytes 10
 	python bench/many_tables.py --tables 30,100
 	python bench/physical.py --megabytes 10
+	python bench/differential.py --megabytes 10 --copies 1 updates
 	python bench/binlog_replay.py --transactions 500
 	python bench/binlog_pieces.py --pieces 200 --no-unbundled
 	python bench/binlog_prune.py --removed 200

@@ -21,7 +21,7 @@ import hmac
 import io
 import json
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -36,6 +36,7 @@ VARIABLES = {"TIPHYS_BACKUP_KEY": "key", "TIPHYS_BACKUP_KEYS_PREVIOUS": "previou
 SEGMENT = 128 * 1024
 MAGIC = b"tiphys\x00\x01"
 SALT_BYTES, TAG_BYTES, NONCE_BYTES = 32, 16, 12
+HEADER_BYTES = len(MAGIC) + SALT_BYTES
 _FILE = "tiphys.json"
 _PRIVATE = ("keys", "dataSha256")
 """Fields of a file's entry in ``tiphys.json`` that reveal row data."""
@@ -195,6 +196,16 @@ class Cipher:
         """Return a stream that decrypts and authenticates a file as it is read."""
         return DecryptingStream(name, stored, lambda salt: self._derive(b"file", salt))
 
+    def tagger(self) -> Callable[[bytes | memoryview], bytes]:
+        """Return a function that gives equal content equal tags of 16 bytes (AES-GMAC).
+
+        Nobody can construct a collision without the key, provided that the tags are stored only in encrypted files.
+        """
+        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+        gcm = AESGCM(self._derive(b"tags", b""))
+        return lambda content: gcm.encrypt(bytes(NONCE_BYTES), b"", content)
+
     def seal_manifest(self, content: bytes) -> bytes:
         """Return ``tiphys.json`` with its private fields encrypted and an HMAC added."""
         document = loads(_FILE, content)
@@ -289,6 +300,12 @@ class DecryptingStream:
         self._offset += len(part)
         return part
 
+    def resume(self, header: bytes, position: int) -> None:
+        """Go to a position of the content, in a new stream whose stored bytes start at `stored_offset(position)`."""
+        self._buffer = header
+        self._number, skipped = divmod(position, SEGMENT)
+        self.read(skipped)
+
     def close(self) -> None:
         self._stored.close()
 
@@ -304,9 +321,9 @@ class DecryptingStream:
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
         if self._gcm is None:
-            self._fill(len(MAGIC) + SALT_BYTES)
+            self._fill(HEADER_BYTES)
             head, self._buffer = self._buffer, b""
-            if len(head) < len(MAGIC) + SALT_BYTES or not head.startswith(MAGIC):
+            if len(head) < HEADER_BYTES or not head.startswith(MAGIC):
                 raise DecryptionError(
                     f"{self._name} has no encryption header although {_FILE} says that it is encrypted. It was "
                     "truncated or replaced. Restore from a different backup."
@@ -329,6 +346,11 @@ class DecryptingStream:
         # Set `_ended` only after authentication succeeds. Otherwise, a read after a failure could report end of file.
         self._ended = last
         return plaintext
+
+
+def stored_offset(position: int) -> int:
+    """Return where an encrypted file has the segment that holds a position of its content."""
+    return HEADER_BYTES + position // SEGMENT * (SEGMENT + TAG_BYTES)
 
 
 def _nonce(number: int, last: bool) -> bytes:

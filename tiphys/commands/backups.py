@@ -47,7 +47,16 @@ def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str 
     from steps.backups.catalog.listing import BACKUP_NAME, read_catalog
     from tiphys.binlogs.status import span_text, span_values
     from tiphys.clients.s3 import bucket_of
-    from tiphys.runs.backups import COLUMNS, backup_rows, omitted_lines, unfinished_lines, unreadable_lines, values_of
+    from tiphys.runs.backups import (
+        COLUMNS,
+        backup_rows,
+        base_lines,
+        omitted_lines,
+        total_line,
+        unfinished_lines,
+        unreadable_lines,
+        values_of,
+    )
     from tiphys.runs.listing import table
 
     with bucket_of(cluster, endpoint) as bucket:
@@ -79,12 +88,14 @@ def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str 
                     for backup in unfinished
                 ],
                 "unreadable": unreadable,
+                "bytes": sum(backup.size for backup in finished),
             },
             output,
         )
         return
     if finished:
         click.echo("\n".join(table(backup_rows(catalog, finished, decisions), COLUMNS)))
+        click.echo(total_line(finished))
     else:
         click.echo(_without_backups(cluster, only, {backup.cluster for backup in catalog.backups}))
     if spans:
@@ -94,6 +105,8 @@ def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str 
             if backup.name in spans
         ]
         click.echo("\n" + "\n".join(table(rows, list(rows[0]))))
+    if bases := base_lines(finished):
+        click.echo("\nBases of the differentials:\n" + "\n".join(bases))
     if omitted := omitted_lines(finished):
         click.echo("\nBroken views that were omitted:\n" + "\n".join(omitted))
     if unfinished:

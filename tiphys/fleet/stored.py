@@ -20,6 +20,7 @@ from typing import Any, Generic, TypeVar
 from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
 from steps.backups.binlogs.archive.layout import Extent, archives_of
 from steps.backups.binlogs.archive.spans import Span, recoverable_spans, span_of
+from steps.backups.catalog.bases import with_base_problem
 from steps.backups.catalog.listing import BACKUP_NAME, FAIL, PASS, VERIFICATIONS, Backup, parse_backup, read_head
 from steps.backups.catalog.verifications import read_verifications
 from steps.backups.dump_format.layout import InvalidDump
@@ -142,7 +143,13 @@ class StoredCluster:
         return spans[-1] if spans else None
 
     def _usable(self, names: Sequence[str]) -> Iterator[Backup]:
-        return (backup for backup in map(self._with_verification, self._own(names)) if backup.verdict != FAIL)
+        backups = (self._with_base(self._with_verification(backup)) for backup in self._own(names))
+        return (backup for backup in backups if backup.verdict != FAIL)
+
+    def _with_base(self, backup: Backup) -> Backup:
+        if not backup.base:
+            return backup
+        return with_base_problem(backup, next(map(self._with_verification, self._own([backup.base.name])), None))
 
     def _own(self, names: Sequence[str]) -> Iterator[Backup]:
         """Yield the backups in `names` that are finished and belong to the cluster's namespace."""

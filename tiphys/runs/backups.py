@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
@@ -10,14 +11,15 @@ from typing import Any
 
 from steps.backups.catalog.listing import Backup, Catalog, UnfinishedBackup, Verification
 from steps.backups.catalog.manifest import Manifest
-from steps.backups.catalog.retention import Candidate, Decision, decide
+from steps.backups.catalog.retention import Decision, decide
 from steps.backups.physical.stored import Recording
 from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.core.errors import Refused
-from steps.runbooks.prune_backups.step import ownership_of, plan_backups, read_rules
+from steps.core.report.text import counted
+from steps.runbooks.prune_backups.step import candidates_of, ownership_of, plan_backups, read_rules
 from tiphys.runs.printed import submit_command
 
 COLUMNS = ("name", "age", "size", "rows", "made by", "verified rto", "kept as")
@@ -49,19 +51,7 @@ def decisions(
                 decided |= {item.name: item for item in plan.decisions}
                 decided |= {name: Decision(name, True, ("not ours", reason)) for name, reason in plan.foreign.items()}
                 continue
-        candidates = [
-            Candidate(
-                item.name,
-                item.begin,
-                item.verdict,
-                item.name in read,
-                item.selection,
-                item.verification_unreadable,
-                item.physical,
-                item.diverged,
-            )
-            for item in catalog.of(cluster, backup_namespace)
-        ]
+        candidates = candidates_of(catalog, catalog.of(cluster, backup_namespace), read)
         decided |= {item.name: item for item in decide(candidates, rules, catalog.at)}
     return decided
 
@@ -73,7 +63,7 @@ def backup_rows(catalog: Catalog, backups: Sequence[Backup], retention: Mapping[
             "age": age(backup.begin, catalog.at),
             "size": size(backup.size).replace(" ", ""),
             "rows": "?" if backup.rows is None else number(backup.rows),
-            "made by": backup.method
+            "made by": _kind(backup)
             + ("+key" if backup.encryption and not backup.physical else "")
             + (" (diverged)" if backup.diverged else ""),
             "verified rto": _short_verification(backup.verification, catalog.at),
@@ -83,10 +73,31 @@ def backup_rows(catalog: Catalog, backups: Sequence[Backup], retention: Mapping[
     ]
 
 
+def _kind(backup: Backup) -> str:
+    if backup.base:
+        return "diff"
+    return "base" if backup.is_base else backup.method
+
+
+def total_line(backups: Sequence[Backup]) -> str:
+    return f"Total: {size(sum(backup.size for backup in backups))} in {counted(len(backups), 'backup')}"
+
+
+def base_lines(backups: Sequence[Backup]) -> list[str]:
+    """Return wrapped lines that name the base of each differential, and what is wrong with it."""
+    lines = [
+        backup.describe_base_problem() if backup.base_problem else f"{backup.name} needs {backup.base.name}"
+        for backup in backups
+        if backup.base
+    ]
+    return [part for line in lines for part in wrap(line, 78, initial_indent="  ", subsequent_indent="    ")]
+
+
 def _short_reason(decision: Decision) -> str:
     reason = decision.reasons[0].removeprefix("the ").removesuffix(" that has not failed verification")
     for long, short in {"verified with ": "", "daily": "day", "weekly": "week", "monthly": "month"}.items():
         reason = reason.replace(long, short)
+    reason = re.sub(r"^base of .*", "needed base", reason).replace("newest that does not need the newest base", "spare")
     return reason if decision.keep else "not kept"
 
 
@@ -139,6 +150,8 @@ def values_of(backup: Backup, decision: Decision) -> dict[str, Any]:
         "rows": backup.rows,
         "bytes": backup.size,
         "method": backup.method,
+        **({"isBase": True} if backup.is_base else {}),
+        **({"base": backup.base.name, "baseProblem": backup.base_problem} if backup.base else {}),
         "selection": backup.selection,
         **({"diverged": True} if backup.diverged else {}),
         "omitted": list(backup.omitted),
@@ -182,6 +195,8 @@ def page(
         "size": f"{size(backup.size)} in {len(manifest.files)} files",
         "rows": "not counted" if backup.rows is None else f"{backup.rows:,}",
         "made by": backup.method,
+        "base": ", which ".join(filter(None, [backup.base.name, backup.base_problem])) if backup.base else "",
+        "new base": f"because {manifest.base_reason}" if manifest.is_base else "",
         "owner": backup.owner,
         "contains only": backup.selection,
         "diverged": f"has only the data of {manifest.pod}; `latest` skips it" if backup.diverged else "",

@@ -45,7 +45,8 @@ def _rows(values: _Values) -> str:
 def _backup(values: _Values) -> str:
     size = format_bytes(int(values["bytes"]))
     content = f"{_rows(values)} in {size}" if int(values["rows"]) else size
-    return f"Backed up {values['cluster']} as {values['backup']}: {content}."
+    result = f"Backed up {values['cluster']} as {values['backup']}: {content}."
+    return " ".join(filter(None, [result, values.get("base-choice")]))
 
 
 def _restore(values: _Values) -> str:

@@ -425,6 +425,8 @@ spec:
           - "--memory={{inputs.parameters.memory}}"
           - "--allow-diverged={{inputs.parameters.allow-diverged}}"
           - "--exact-json={{inputs.parameters.exact-json}}"
+          - "--differential={{inputs.parameters.differential}}"
+          - "--base-age-days={{inputs.parameters.base-age-days}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -599,6 +601,8 @@ spec:
           - name: memory
           - name: allow-diverged
           - name: exact-json
+          - name: differential
+          - name: base-age-days
           - name: can-ask
             value: "false"
       outputs:
@@ -616,7 +620,7 @@ spec:
               default: ''
               path: /tmp/outputs/rows
           - name: bytes
-            description: Size in the bucket, in bytes.
+            description: Bytes that the backup has added to the bucket.
             globalName: bytes
             valueFrom:
               default: ''
@@ -639,6 +643,18 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/inexact
+          - name: base
+            description: The base that a differential needs.
+            globalName: base
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/base
+          - name: base-choice
+            description: With differential=true, whether this is a new base and why, or how much it saves.
+            globalName: base-choice
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/base-choice
           - name: asks-approval
             valueFrom:
               default: "false"
@@ -1207,6 +1223,10 @@ spec:
                   value: "false"
                 - name: exact-json
                   value: "true"
+                - name: differential
+                  value: "false"
+                - name: base-age-days
+                  value: "7"
             template: backup
             when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} != true && ({{steps.check-upgrade.outputs.parameters.goes-on}} == true && {{steps.check-upgrade.outputs.parameters.needs-backup}} == true)'
         - - name: upgrade-cluster

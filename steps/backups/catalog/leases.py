@@ -23,6 +23,8 @@ from steps.core.errors import Refused, StepError
 from steps.core.log import log
 
 FOLDER = "readers"
+REMOVING = "removing"
+"""Bucket folder that has one marker object for each backup whose deletion has started."""
 RENEW_SECONDS = 60.0
 EXPIRES_AFTER = timedelta(hours=1)
 """Time after which a lease expires unless it is renewed.

@@ -11,8 +11,17 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any
 
+from steps.backups.catalog.bases import with_base_problems
 from steps.backups.catalog.json_head import head_of
-from steps.backups.catalog.manifest import FORMAT, FORMATS, MANIFEST, PHYSICAL, NotADump, is_physical_manifest
+from steps.backups.catalog.manifest import (
+    FORMAT,
+    FORMATS,
+    MANIFEST,
+    PHYSICAL,
+    BaseReference,
+    NotADump,
+    is_physical_manifest,
+)
 from steps.backups.catalog.missing_files import from_first_intact
 from steps.backups.catalog.origin import (
     BACKUP_NAME,
@@ -81,6 +90,10 @@ class Backup:
         foreign: Whether `latest` skips the backup, because it may be another installation's and the cluster has backups
             that are more likely ours.
         diverged: Whether the backup was taken from one of several members that had different data.
+        server: UUID of the source server.
+        is_base: Whether differentials can refer to this backup.
+        base: The base that a differential needs.
+        base_problem: What is wrong with that base, such as "lacks files", or an empty string.
     """
 
     name: str
@@ -105,10 +118,17 @@ class Backup:
     foreign: bool = False
     diverged: bool = False
     pod: str = ""
+    server: str = ""
+    is_base: bool = False
+    base: BaseReference | None = None
+    base_problem: str = ""
 
     @property
     def physical(self) -> bool:
         return self.method == PHYSICAL
+
+    def describe_base_problem(self) -> str:
+        return f"{self.name} needs the base {self.base.name}, which {self.base_problem}" if self.base else ""
 
     @property
     def selection(self) -> str:
@@ -118,7 +138,12 @@ class Backup:
 
     @property
     def verdict(self) -> str:
-        """Whether the latest verification found the backup intact: PASS, FAIL, or empty if that is unknown."""
+        """Whether the latest verification found the backup intact: PASS, FAIL, or empty if that is unknown.
+
+        A differential whose base has a problem counts as failed.
+        """
+        if self.base_problem:
+            return FAIL
         verification = self.verification
         if (
             verification is None
@@ -182,10 +207,11 @@ class Catalog:
 
         Partial backups (made with `include`) are returned only if the cluster has no full backup. Physical backups are
         returned only if `physical` is true. Backups of other installations are returned only if ours has none.
-        Backups of diverged members are never returned.
+        Backups of diverged members, and differentials whose base has a problem, are never returned.
         """
         backups = [backup for backup in self.of(cluster, namespace) if not (backup.foreign or backup.diverged)]
         backups = [backup for backup in backups if physical or not backup.physical]
+        backups = [backup for backup in backups if not backup.base_problem]
         return [backup for backup in backups if not backup.include] or backups
 
 
@@ -224,7 +250,7 @@ def read_catalog(bucket: Bucket, *, leftovers: bool = True, installation: str | 
                     catalog.unfinished.extend(replace(backup, unprefixed=True) for backup in unfinished)
     catalog.backups.sort(key=lambda item: (item.begin, item.name), reverse=True)
     catalog.unfinished.sort(key=lambda item: item.newest, reverse=True)
-    return replace(catalog, backups=_mark_foreign(catalog.backups, installation))
+    return replace(catalog, backups=_mark_foreign(with_base_problems(bucket, catalog.backups), installation))
 
 
 def _mark_foreign(backups: list[Backup], installation: str) -> list[Backup]:
@@ -364,6 +390,9 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
             owner=str(document.get("owner") or ""),
             diverged=bool(document.get("diverged")),
             pod=str(document.get("pod") or ""),
+            server=str(document.get("server") or ""),
+            is_base=bool(document.get("baseReason")),
+            base=BaseReference.of(document),
         )
     except (KeyError, TypeError, ValueError) as error:
         raise InvalidDump(f"{MANIFEST} is damaged: {type(error).__name__} {error}") from error
@@ -419,6 +448,8 @@ def find_backup(
             return S3Source(bucket, backup_prefix(candidates[0].name))
         if skipped := catalog.latest(cluster, namespace, physical=True):
             raise NotADump(skipped[0].name)
+        if broken := [item for item in catalog.of(cluster, namespace) if item.base and item.base_problem]:
+            raise StepError(f"`latest` has no backup to choose. {broken[0].describe_base_problem()}.")
         if diverged := [item.name for item in catalog.of(cluster, namespace) if item.diverged]:
             raise StepError(f"`latest` skips backups of diverged members. To use one anyway, set backup={diverged[0]}.")
         raise StepError(

@@ -26,6 +26,8 @@ PHYSICAL, PHYSICAL_FORMAT = "physical", 3
 
 Tiphys releases that predate physical backups list this format as unreadable, so they never delete such a backup.
 """
+DIFFERENTIAL_FORMAT = 4
+"""The `format` of a differential backup and also of its base, so that earlier releases delete neither."""
 
 
 class NotADump(Refused):
@@ -62,6 +64,24 @@ class File:
 
 
 @dataclass(frozen=True)
+class BaseReference:
+    """The base of a differential. `mac` authenticates the base's manifest, and so identifies its content."""
+
+    name: str
+    mac: str
+    size: int
+
+    @classmethod
+    def of(cls, document: Mapping[str, Any]) -> BaseReference | None:
+        """Read it from the leading fields of a manifest."""
+        base = document.get("base")
+        return cls(str(base["name"]), str(base["mac"]), int(base["bytes"])) if base else None
+
+    def to_json(self) -> dict[str, Any]:
+        return {"name": self.name, "mac": self.mac, "bytes": self.size}
+
+
+@dataclass(frozen=True)
 class Manifest:
     """The content of ``tiphys.json``.
 
@@ -91,6 +111,8 @@ class Manifest:
         diverged: Whether the cluster's members had different data, so that the backup has only that of `pod`.
         json_types: Whether the dump has a types file for each chunk whose JSON documents need one.
         inexact: The objects that a restore may change, each with the reason.
+        base: The base that a differential needs.
+        base_reason: For a base, why a new one was taken. It is empty for any other backup.
     """
 
     name: str
@@ -119,6 +141,12 @@ class Manifest:
     diverged: bool = False
     json_types: bool = False
     inexact: tuple[str, ...] = ()
+    base: BaseReference | None = None
+    base_reason: str = ""
+
+    @property
+    def is_base(self) -> bool:
+        return bool(self.base_reason)
 
     @property
     def rows(self) -> int:
@@ -140,15 +168,24 @@ class Manifest:
     def _chunks(self) -> dict[str, list[str]]:
         return chunks_by_base(self.files)
 
+    @property
+    def _format(self) -> int:
+        if self.base or self.is_base:
+            return DIFFERENTIAL_FORMAT
+        if self.physical:
+            return PHYSICAL_FORMAT
+        return FORMAT if any(file.endswith(".libraries.sql") for file in self.files) else 1
+
     def dump(self) -> bytes:
         """Serialize the manifest as ``tiphys.json``."""
-        dump_format = FORMAT if any(file.endswith(".libraries.sql") for file in self.files) else 1
         head = dumps(
             {
-                "format": PHYSICAL_FORMAT if self.physical else dump_format,
+                "format": self._format,
                 "name": self.name,
                 "cluster": self.cluster,
                 "namespace": self.namespace,
+                **({"base": self.base.to_json()} if self.base else {}),
+                **({"baseReason": self.base_reason} if self.is_base else {}),
                 **({"owner": self.owner} if self.owner else {}),
                 **({"diverged": True} if self.diverged else {}),
                 "server": self.server,
@@ -238,6 +275,8 @@ class Manifest:
                 diverged=bool(document.get("diverged")),
                 json_types=bool(document.get("jsonTypes")),
                 inexact=tuple(str(item) for item in document.get("inexact") or ()),
+                base=BaseReference.of(document),
+                base_reason=str(document.get("baseReason") or ""),
             )
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise InvalidDump(
@@ -252,7 +291,7 @@ class Manifest:
 
 def is_physical_manifest(document: Mapping[str, Any]) -> bool:
     """Return whether the leading fields of a ``tiphys.json`` are those of a physical backup."""
-    return document.get("format") == PHYSICAL_FORMAT and "gtidAfter" in document
+    return document.get("format") in (PHYSICAL_FORMAT, DIFFERENTIAL_FORMAT) and "gtidAfter" in document
 
 
 def _file_to_json(file: File) -> dict[str, Any]:

@@ -2,7 +2,8 @@
 
 The `keep-*` rules select the backups to keep, and `max-age-days` and `max-count` then limit that selection. The
 following backups are always kept: the newest, the newest that passed verification, the newest that has not failed
-verification, and any backup that is being read. Dumps and physical backups are evaluated separately.
+verification, and any backup that is being read. Dumps and physical backups are evaluated separately. A base is kept
+for as long as one of its differentials is, whatever the limits say.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from steps.core.errors import BadParameters
+from steps.core.report.text import join_names
 
 DEFAULTS = "defaults"
 """The annotation value that selects the default rules."""
@@ -114,6 +116,9 @@ class Candidate:
         verdict_unreadable: Whether one of the backup's verification records cannot be read.
         physical: Whether it is a physical backup instead of a dump.
         diverged: Whether it was taken from diverged members.
+        is_base: Whether differentials can refer to it.
+        base: The name of the base that a differential needs.
+        needed_by: Backups that need it, but are not candidates, such as those of other installations.
     """
 
     name: str
@@ -125,6 +130,9 @@ class Candidate:
     physical: bool = False
     diverged: bool = False
     pod: str = ""
+    is_base: bool = False
+    base: str = ""
+    needed_by: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -191,7 +199,46 @@ def _decide(ordered: Sequence[Candidate], rules: RetentionRules, now: datetime) 
             decisions.append(Decision(candidate.name, False, (removed[candidate.name],)))
         else:
             decisions.append(Decision(candidate.name, True, kept[candidate.name]))
-    return decisions
+    decisions = _with_bases(ordered, decisions)
+    with_spare = _with_bases(ordered, _with_spare(ordered, decisions))
+    return with_spare if _fits_limits(ordered, decisions, with_spare, rules, now) else decisions
+
+
+def _with_bases(ordered: Sequence[Candidate], decisions: Sequence[Decision]) -> list[Decision]:
+    """Also keep each base that a remaining backup needs."""
+    dependents = {each.name: list(each.needed_by) for each in ordered}
+    for candidate, decision in zip(ordered, decisions, strict=True):
+        if decision.keep and candidate.base in dependents:
+            dependents[candidate.base].append(candidate.name)
+    return [
+        Decision(each.name, True, (f"base of {join_names(dependents[each.name], 3)}",))
+        if dependents[each.name] and not each.keep
+        else each
+        for each in decisions
+    ]
+
+
+def _with_spare(ordered: Sequence[Candidate], decisions: Sequence[Decision]) -> list[Decision]:
+    """Also keep the newest sound backup that would survive the loss of the newest base."""
+    newest_base = next((each.name for each in ordered if each.is_base), None)
+    independent = (each for each in ordered if newest_base and newest_base not in (each.name, each.base))
+    spare = next((each.name for each in independent if each.verdict != "FAIL"), None)
+    reason = "the newest that does not need the newest base"
+    return [Decision(spare, True, (reason,)) if each.name == spare and not each.keep else each for each in decisions]
+
+
+def _fits_limits(
+    ordered: Sequence[Candidate],
+    before: Sequence[Decision],
+    after: Sequence[Decision],
+    rules: RetentionRules,
+    now: datetime,
+) -> bool:
+    """Return whether max-count and max-age-days allow the backups that only `after` keeps."""
+    added = [each for each, old, new in zip(ordered, before, after, strict=True) if new.keep and not old.keep]
+    is_too_old = any(now - each.moment > timedelta(days=rules.max_age_days) for each in added)
+    are_too_many = sum(each.keep for each in after) > rules.max_count
+    return not (rules.max_age_days and is_too_old) and not (rules.max_count and are_too_many)
 
 
 def _never_removed(ordered: Sequence[Candidate]) -> dict[str, tuple[str, ...]]:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 
-from steps.backups.dump_format.layout import InvalidDump, loads
+from steps.backups.dump_format.layout import InvalidDump, dumps, loads
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.inventory import CONCURRENCY, list_objects
 from steps.clients.s3.retry import ObjectUnreadable
@@ -70,6 +70,12 @@ def latest_of(first: Mapping[str, Verification], second: Mapping[str, Verificati
     """Merge two results of `read_verifications`, keeping one verification per backup."""
     shared = {name: max(first[name], second[name], key=_precedence) for name in first.keys() & second.keys()}
     return {**first, **second, **shared}
+
+
+def record_damage(bucket: Bucket, backup: str, namespace: str, run: str) -> None:
+    """Store a failed verification for a base whose damage a run has found through one of its differentials."""
+    record = {"verdict": FAIL, "at": datetime.now(UTC).isoformat(), "mode": "objects", "namespace": namespace}
+    bucket.put(f"{VERIFICATIONS}/{backup}/{run or 'backup'}.json", dumps(record | {"run": run}))
 
 
 def _precedence(verification: Verification) -> tuple[bool, datetime]:

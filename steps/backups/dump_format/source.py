@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import io
 import os
+import posixpath
 import threading
 from collections.abc import Mapping
+from contextlib import closing
 from pathlib import Path
 from typing import Protocol
 
 from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.dump_format.layout import loads
-from steps.backups.encryption import Cipher, Keyring, read_to_end
+from steps.backups.encryption import HEADER_BYTES, Cipher, DecryptionError, Keyring, read_to_end, stored_offset
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.download import ObjectStream
 from steps.core.errors import StepError
@@ -62,6 +64,7 @@ class _DecryptingSource:
         self._lock, self._keyring = threading.Lock(), keyring
         self._manifest: bytes | None = None
         self._cipher: Cipher | None = None
+        self._headers: dict[str, bytes] = {}
 
     def open(self, name: str) -> Stream:
         """Open a file, decrypting it if necessary. Raise StepError if the file or its encryption key is missing."""
@@ -71,8 +74,30 @@ class _DecryptingSource:
         stored = self._open(name)
         return stored if cipher is None else cipher.open(name, stored)
 
-    def _open(self, name: str) -> Stream:
+    def open_at(self, name: str, position: int) -> Stream:
+        """Open an encrypted file at a position of its content."""
+        if name not in self._headers:
+            self._headers[name] = self._read_header(name)
+        stream = self.cipher().open(name, self._open(name, stored_offset(position)))
+        try:
+            stream.resume(self._headers[name], position)
+        except BaseException:
+            stream.close()
+            raise
+        return stream
+
+    def cipher(self) -> Cipher:
+        """Return the cipher of a backup that must be encrypted."""
+        if (cipher := self._manifest_and_cipher()[1]) is None:
+            raise DecryptionError(f"{MANIFEST} of {self.place} was modified: it lists no encryption.")
+        return cipher
+
+    def _open(self, name: str, start: int = 0) -> Stream:
         raise NotImplementedError
+
+    def _read_header(self, name: str) -> bytes:
+        with closing(self._open(name)) as stream:
+            return stream.read(HEADER_BYTES)
 
     def _manifest_and_cipher(self) -> tuple[bytes, Cipher | None]:
         """Return ``tiphys.json`` (empty if it is missing) and the cipher (None if the dump is not encrypted)."""
@@ -111,11 +136,17 @@ class FolderSource(_DecryptingSource):
             raise StepError(f"The directory {self.folder} does not exist. Specify a directory that contains a dump.")
         return {path.name: path.stat().st_size for path in self.folder.iterdir() if path.is_file()}
 
-    def _open(self, name: str) -> Stream:
+    def beside(self, backup: str) -> FolderSource:
+        """Return another backup in the same parent directory."""
+        return FolderSource(self.folder.resolve().parent / backup)
+
+    def _open(self, name: str, start: int = 0) -> Stream:
         try:
-            return (self.folder / name).open("rb")
+            file = (self.folder / name).open("rb")
         except FileNotFoundError:
             raise ObjectNotFound(str(missing_file(self.place, name))) from None
+        file.seek(start)
+        return file
 
 
 class S3Source(_DecryptingSource):
@@ -139,8 +170,16 @@ class S3Source(_DecryptingSource):
         sizes = {key.removeprefix(self.prefix): size for key, size in self.bucket.keys(self.prefix).items()}
         return {name: size for name, size in sizes.items() if name and "/" not in name}
 
-    def _open(self, name: str) -> Stream:
-        return ObjectStream(self.bucket, self.prefix + name)
+    def beside(self, backup: str) -> S3Source:
+        """Return another backup in the same folder of the bucket."""
+        parent = posixpath.dirname(self.prefix.rstrip("/"))
+        return S3Source(self.bucket, posixpath.join(parent, backup, ""), self._keyring)
+
+    def _open(self, name: str, start: int = 0) -> Stream:
+        return ObjectStream(self.bucket, self.prefix + name, start)
+
+    def _read_header(self, name: str) -> bytes:
+        return self.bucket.head(self.prefix + name, HEADER_BYTES)
 
 
 def missing_file(place: str, name: str) -> StepError:

@@ -5,8 +5,10 @@ from __future__ import annotations
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import BadParameters, Temporary
 
+MAX_PREFERRED_QUEUE = 10_000
 
-def choose_source(topology: Topology, queues: dict[str, int], wanted: str = "") -> Member:
+
+def choose_source(topology: Topology, queues: dict[str, int], wanted: str = "", preferred: str = "") -> Member:
     """Return the member to back up from.
 
     Args:
@@ -14,6 +16,7 @@ def choose_source(topology: Topology, queues: dict[str, int], wanted: str = "") 
         queues: Number of queued transactions by member ID. Members without an entry rank last.
         wanted: A pod name, "primary" or "secondary". If empty, use the ONLINE secondary with the shortest queue, or the
             primary if there is none.
+        preferred: The ID of a secondary to use instead of that one, unless it lags.
 
     Raises:
         BadParameters: The pod is not a member of the cluster.
@@ -29,7 +32,9 @@ def choose_source(topology: Topology, queues: dict[str, int], wanted: str = "") 
     if wanted in ("", "secondary"):
         if least_lagging is None and wanted:
             raise Temporary(f"{topology.cluster} has no ONLINE secondary: {topology.summary()}. Set server=primary.")
-        return least_lagging or topology.primary
+        keeps_up = queues.get(preferred, 2**63) <= MAX_PREFERRED_QUEUE
+        favorite = next((each for each in candidates if each.id == preferred and keeps_up), None)
+        return favorite or least_lagging or topology.primary
     named = next((member for member in topology.members if member.pod == wanted), None)
     if named is None:
         known = ", ".join(sorted(member.pod for member in topology.members if member.pod)) or "none"

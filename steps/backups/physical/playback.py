@@ -16,8 +16,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 
 from steps.backups.physical import protocol
+from steps.backups.physical.frames import object_name
 from steps.backups.physical.protocol import DataFile, Kind, Link, Locator, Stage, State
-from steps.backups.physical.stored import DDL, DROPPED, FILES, DataObject, PhysicalBackup, object_name
+from steps.backups.physical.stored import DDL, DROPPED, FILES, DataObject, PhysicalBackup
 
 KEEPALIVE_SECONDS = 5.0
 """Interval between keep-alives while a connection has nothing to send. A recipient times out after 30 seconds."""

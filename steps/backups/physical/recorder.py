@@ -14,9 +14,15 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, suppre
 from itertools import count
 from typing import Protocol
 
-import zstandard
-
 from steps.backups.physical import protocol
+from steps.backups.physical.frames import (
+    BlockEncoder,
+    data_object_name,
+    encode_frame,
+    new_compressor,
+    object_name,
+    with_header,
+)
 from steps.backups.physical.protocol import (
     Block,
     CloneError,
@@ -36,8 +42,6 @@ from steps.backups.physical.stored import (
     PARAMETERS,
     DataObject,
     Recording,
-    encode_frame,
-    object_name,
 )
 from steps.clients.mysql.connection import Connection
 from steps.clients.s3.bucket import Upload
@@ -53,13 +57,8 @@ MAX_OBJECTS = 2048
 A stage that would need more objects uses larger ones instead.
 """
 READ_SECONDS = 600.0
-
-_COMPRESSION = zstandard.ZstdCompressionParameters.from_level(1, window_log=20, hash_log=12, min_match=6)
-"""zstd level 1 with a hash table of 16 KiB instead of 64 KiB, which fits in a CPU's first-level cache.
-
-Compression takes the largest share of a backup's CPU time. The negative levels are faster still, but they omit Huffman
-coding, which makes tables with text up to 40% larger.
-"""
+_FILE_LIST_SECONDS = 5.0
+_NO_TABLESPACE = 0xFFFFFFFF
 
 _OPENING = struct.pack("<II", protocol.VERSION, 300 | 1 << 31)
 """The first two fields of an INIT or ATTACH request: the protocol version and the DDL timeout.
@@ -83,6 +82,7 @@ class Recorder:
         dial: Opens a new session on the donor.
         connections: Maximum number of connections that receive data.
         advance: Called with the stage and size of each frame. It may sleep to limit the rate.
+        new_encoder: For a base or a differential, returns the encoder of the FILE_COPY object with a given number.
 
     Attributes:
         stages: The descriptors of the stages that have started.
@@ -95,8 +95,12 @@ class Recorder:
         store: Store,
         connections: int,
         advance: Callable[[int, int], None],
+        new_encoder: Callable[[int], BlockEncoder] | None = None,
     ) -> None:
         self._dial, self._store, self._connections, self._advance = dial, store, connections, advance
+        self._new_encoder = new_encoder
+        self._spaces: dict[int, int] = {}
+        self._file_listed = threading.Condition()
         self.stages: dict[int, State] = {}
         self.failure: BaseException | None = None
         self._locator = b""
@@ -230,9 +234,10 @@ class Recorder:
                 self._finish(current)
                 current = None
         if current is None:
-            name = object_name(block.stage, f"{next(self._numbers):06}")
-            current = _Object(self._store, name, block.stage, block.chunk)
+            current = self._new_object(block)
         current.chunk = block.chunk
+        if current.encoder:
+            current.space = self._space_of(block.file)
         current.add(descriptor)
         link.fill(header := current.reserve(5))
         length, code = int.from_bytes(header[:3], "little"), header[4]
@@ -244,8 +249,25 @@ class Recorder:
         link.fill(current.reserve(block.length))
         return current
 
+    def _new_object(self, block: Block) -> _Object:
+        number = next(self._numbers)
+        item = _Object(self._store, data_object_name(block.stage, number), block.stage, block.chunk)
+        if self._new_encoder and block.stage == Stage.FILE_COPY:
+            item.encoder = self._new_encoder(number)
+        return item
+
+    def _space_of(self, file: int) -> int:
+        """Return a file's tablespace ID. A helper can get a block before the main connection has read the file list."""
+        with self._file_listed:
+            self._file_listed.wait_for(lambda: file in self._spaces, _FILE_LIST_SECONDS)
+            return self._spaces.setdefault(file, _NO_TABLESPACE)
+
     def _receive_file(self, payload: bytes, stage: int, is_main: bool) -> None:
         file = DataFile.parse(payload)
+        if file.stage == Stage.FILE_COPY:
+            with self._file_listed:
+                self._spaces[file.number] = file.space
+                self._file_listed.notify_all()
         if is_main and file.stage == stage + 1:
             self._list(object_name(file.stage, DDL), payload)
         elif file.flags & protocol.DELETED:
@@ -312,6 +334,8 @@ class _Object:
     Attributes:
         chunk: Number of the clone chunk that the current frame belongs to.
         chunks: The lowest and highest chunk number written so far.
+        encoder: If set, each block is a frame of its own, which this encodes.
+        space: The tablespace of the current frame's block, if there is an encoder.
     """
 
     def __init__(self, store: Store, name: str, stage: int = 0, chunk: int = 0) -> None:
@@ -319,12 +343,14 @@ class _Object:
         self.size = self._used = 0
         self._store, self._upload = store, store.upload(name)
         self._frame = memoryview(b"")
-        self._compressor = zstandard.ZstdCompressor(compression_params=_COMPRESSION)
+        self._compressor = new_compressor()
+        self.encoder: BlockEncoder | None = None
+        self.space = _NO_TABLESPACE
         self._is_finished = False
 
     @property
     def is_frame_full(self) -> bool:
-        return self._used >= FRAME_BYTES
+        return self._used >= (1 if self.encoder else FRAME_BYTES)
 
     def reserve(self, size: int) -> memoryview:
         """Extend the current frame by `size` bytes, and return a view of those bytes for the caller to fill."""
@@ -341,16 +367,25 @@ class _Object:
         """End the frame, and return its uncompressed size."""
         size, self._used = self._used, 0
         if size:
-            self._upload.write(encode_frame(self._compressor, self.chunk, self._frame[:size]))
+            self._upload.write(self._encode(self._frame[:size]))
             self.chunks = (min(self.chunks[0], self.chunk), max(self.chunks[1], self.chunk))
             self.size += size
         return size
 
+    def _encode(self, packets: memoryview) -> bytes:
+        if self.encoder:
+            return with_header(self.chunk, self.encoder.encode(self.space, packets))
+        return encode_frame(self._compressor, self.chunk, packets)
+
     def finish(self) -> None:
         self.flush()
+        if self.encoder:
+            self.encoder.close(is_complete=True)
         self._store.finish(self._upload, self.size)
         self._is_finished = True
 
     def discard(self) -> None:
+        if self.encoder:
+            self.encoder.close(is_complete=False)
         if not self._is_finished:
             self._upload.abort()

@@ -1,7 +1,6 @@
 """The stored format of a physical backup, which docs/formats.md describes.
 
-Each object is an encrypted zstd stream of clone packets. A skippable zstd frame precedes each compressed frame and
-gives that frame's clone chunk number and length, so that a reader can skip a chunk without decompressing it.
+Each object is an encrypted sequence of frames, which hold the clone's packets.
 """
 
 from __future__ import annotations
@@ -10,19 +9,21 @@ import base64
 import io
 import json
 import os
-import struct
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import closing
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from typing import Any
 
 import zstandard
 
-from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.catalog.manifest import MANIFEST, BaseReference, Manifest
 from steps.backups.dump_format.layout import InvalidDump, loads
-from steps.backups.dump_format.source import Source, Stream, read_all
-from steps.backups.encryption import Cipher, DecryptionError, Keyring
-from steps.backups.physical.protocol import DESCRIPTOR_FORMAT, VERSION, Buffer, Stage, State
+from steps.backups.dump_format.source import FolderSource, S3Source, Source, read_all
+from steps.backups.encryption import Cipher, Keyring
+from steps.backups.physical.base import Base
+from steps.backups.physical.delta import DeltaCodec, WrongBlock
+from steps.backups.physical.frames import DamagedObject, read_exactly, read_frame, reporting_damage
+from steps.backups.physical.protocol import DESCRIPTOR_FORMAT, VERSION, Stage, State
 from steps.clients.s3.bucket import ObjectNotFound
 from steps.core.errors import StepError
 
@@ -35,29 +36,7 @@ DDL, FILES, DROPPED = "ddl", "files", "dropped"
 were dropped during the stage.
 """
 
-_FRAME = struct.Struct("<IIII")
-_SKIPPABLE = 0x184D2A50
 _CREDENTIALS = "credentials"
-
-
-class DamagedObject(StepError):
-    """An S3 object of a physical backup is missing or fails its integrity check.
-
-    `name` is the object's name within the backup's folder.
-    """
-
-    def __init__(self, place: str, name: str, problem: str) -> None:
-        super().__init__(f"The object {name} {problem}, so {place} cannot be restored. Use a different backup.")
-        self.name = name
-
-
-def object_name(stage: int, part: str) -> str:
-    return f"{Stage(stage).name.lower().replace('_', '-')}.{part}.zst"
-
-
-def encode_frame(compressor: zstandard.ZstdCompressor, chunk: int, packets: Buffer) -> bytes:
-    compressed = compressor.compress(packets)
-    return _FRAME.pack(_SKIPPABLE, 8, chunk, len(compressed)) + compressed
 
 
 @dataclass(frozen=True)
@@ -165,7 +144,8 @@ class PhysicalBackup:
             and none outside its `gtid_after`.
 
     Raises:
-        StepError: The backup is unfinished or not a physical one, its key is missing, or its manifest was modified.
+        StepError: The backup is unfinished or not a physical one, its key or its base is missing, or its manifest was
+            modified.
     """
 
     def __init__(self, source: Source) -> None:
@@ -184,6 +164,8 @@ class PhysicalBackup:
                 "encrypted."
             )
         self._cipher = Cipher.of(loads(MANIFEST, content), Keyring.read(os.environ))
+        self._base = _open_base(source, self.manifest.name, self.manifest.base) if self.manifest.base else None
+        self._file_copy_objects = {item.name for item in self.recording.objects if item.stage == Stage.FILE_COPY}
 
     @property
     def data_bytes(self) -> int:
@@ -192,15 +174,14 @@ class PhysicalBackup:
 
     def root_account(self) -> RootAccount:
         stream = self._cipher.open(_CREDENTIALS, io.BytesIO(base64.b64decode(self.recording.credentials)))
-        return RootAccount(**json.loads(_read(stream, 1 << 20)))
+        return RootAccount(**json.loads(read_exactly(stream, 1 << 20)))
 
     def check_listing(self) -> None:
         """Raise DamagedObject if an object is missing or has the wrong size. No object is read."""
-        sizes = self.source.files()
-        for name, file in self.manifest.files.items():
-            if sizes.get(name) != file.size:
-                problem = f"has {sizes[name]} bytes instead of {file.size}" if name in sizes else "is missing"
-                raise DamagedObject(self.source.place, name, problem)
+        if error := missing_object(self.source, self.manifest):
+            raise error
+        if self._base and (error := missing_object(self._base.source, self._base.manifest)):
+            raise error
 
     def frames(self, name: str, skip: Callable[[int], bool] = lambda chunk: False) -> Iterator[bytes]:
         """Yield the decompressed frames of an object, or nothing if the manifest does not list it.
@@ -213,23 +194,39 @@ class PhysicalBackup:
         """
         if name not in self.manifest.files:
             return
-        decompressor = zstandard.ZstdDecompressor()
-        try:
-            with closing(self.source.open(name)) as stream:
-                while header := _read(stream, _FRAME.size):
-                    _, _, chunk, length = _FRAME.unpack(header)
-                    compressed = _read(stream, length)
+        with reporting_damage(self.source.place, name), ExitStack() as stack:
+            decode: Callable[[bytes], bytes] = zstandard.ZstdDecompressor().decompress
+            if self._base and name in self._file_copy_objects:
+                decode = stack.enter_context(closing(DeltaCodec(self._base))).decode
+            stream = stack.enter_context(closing(self.source.open(name)))
+            while frame := read_frame(stream):
+                chunk, content = frame
+                try:
                     if not skip(chunk):
-                        yield decompressor.decompress(compressed)
-        except ObjectNotFound as error:
-            raise DamagedObject(self.source.place, name, "is missing") from error
-        except (DecryptionError, zstandard.ZstdError, struct.error) as error:
-            raise DamagedObject(self.source.place, name, "is damaged, truncated or replaced") from error
+                        yield decode(content)
+                except WrongBlock as error:
+                    raise DamagedObject(self.source.place, name, "does not match its base") from error
 
 
-def _read(stream: Stream, size: int) -> bytes:
-    parts = []
-    while size and (part := stream.read(size)):
-        parts.append(part)
-        size -= len(part)
-    return b"".join(parts)
+def missing_object(source: Source, manifest: Manifest) -> DamagedObject | None:
+    """Return the error for the first object that is missing or has the wrong size. No object is read."""
+    sizes = source.files()
+    for name, file in manifest.files.items():
+        if sizes.get(name) != file.size:
+            problem = f"has {sizes[name]} bytes instead of {file.size}" if name in sizes else "is missing"
+            return DamagedObject(source.place, name, problem)
+    return None
+
+
+def _open_base(source: Source, differential: str, wanted: BaseReference) -> Base:
+    needs = f"{differential} is a differential, and needs its base {wanted.name}"
+    if not isinstance(source, FolderSource | S3Source):
+        raise StepError(f"{needs}. Read it from a bucket or a directory.")
+    beside = source.beside(wanted.name)
+    try:
+        base = Base(beside)
+    except ObjectNotFound as error:
+        raise StepError(f"{needs} in {beside.place}. Copy the base there, or use a different backup.") from error
+    if base.reference != wanted:
+        raise StepError(f"{needs}, but {beside.place} holds another backup. Use a different backup.")
+    return base

@@ -11,8 +11,9 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
 from steps.backups.physical import protocol
+from steps.backups.physical.frames import object_name
 from steps.backups.physical.protocol import Block, DataFile, Stage
-from steps.backups.physical.stored import DDL, DROPPED, FILES, DataObject, PhysicalBackup, object_name
+from steps.backups.physical.stored import DDL, DROPPED, FILES, DataObject, PhysicalBackup
 from steps.core.errors import Refused, StepError
 
 _STAGES = (Stage.FILE_COPY, Stage.PAGE_COPY, Stage.REDO_COPY)

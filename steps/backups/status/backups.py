@@ -16,6 +16,7 @@ from steps.cluster.policy.production import is_production
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
 from steps.core.advice import Advice, manual
 from steps.core.errors import StepError
+from steps.core.report.text import counted
 from steps.core.submission import submit
 
 if TYPE_CHECKING:
@@ -50,6 +51,8 @@ class BackupStatus:
         error: Reason why S3 could not be read, or empty.
         limit: Age above which the newest backup is stale.
         at: Time at which the ages were measured.
+        base_problems: A sentence for each differential whose base has a problem, newest first.
+        is_superseded: Whether there is a usable backup that is newer than all of those.
     """
 
     backups: bool
@@ -64,6 +67,8 @@ class BackupStatus:
     at: datetime = field(default_factory=lambda: datetime.now(UTC), compare=False)
     cluster: str = field(default="", compare=False)
     namespace: str = field(default="", compare=False)
+    base_problems: tuple[str, ...] = ()
+    is_superseded: bool = False
 
     def catch_up(self, runbook: str, reason: str) -> list[Advice]:
         """Return the advice to make up for a scheduled run, and to find out why it is missing."""
@@ -116,8 +121,11 @@ def backup_status(cluster: Cluster, catalog: Catalog | str, limit: timedelta = B
     own_backups = catalog.latest(cluster.name, cluster.namespace, physical=True)
     usable = next((backup for backup in own_backups if backup.verdict != "FAIL"), None)
     pass_times = [backup.verification.at for backup in own_backups if backup.verification and backup.verdict == "PASS"]
+    broken = [backup for backup in catalog.of(cluster.name, cluster.namespace) if backup.base_problem]
     return replace(
         status,
+        base_problems=tuple(backup.describe_base_problem() for backup in broken),
+        is_superseded=bool(broken and usable and usable.begin > broken[0].begin),
         newest=now - usable.begin if usable else None,
         name=usable.name if usable else "",
         proven=now - max(pass_times) if pass_times else None,
@@ -142,7 +150,19 @@ def judge_backups(status: BackupStatus) -> list[Finding]:
     if status.error:
         impact, advice = "the age of the newest backup is unknown", "check the S3 server and the Secret tiphys-s3"
         return [Finding("backups", WARNING, f"could not be checked: {status.error}", impact, advice)]
-    return [_judge_age(status), *_judge_omitted_views(status), *_judge_verification(status)]
+    return [_judge_age(status), *_judge_bases(status), *_judge_omitted_views(status), *_judge_verification(status)]
+
+
+def _judge_bases(status: BackupStatus) -> list[Finding]:
+    if not status.base_problems:
+        return []
+    count = counted(len(status.base_problems), "differential")
+    seen = f"{count} cannot be restored: {status.base_problems[0]}"
+    if status.is_superseded:
+        return [Finding("backup-bases", OK, f"{seen}. {status.name} is newer")]
+    new_base = {"method": "physical", "differential": True, "base_age_days": 0}
+    advice = submit("backup", "The newest backups have lost their base.", cluster=status.cluster, **new_base)
+    return [Finding("backup-bases", WARNING, seen, "a restore would use an older backup", advice=[advice])]
 
 
 def _judge_omitted_views(status: BackupStatus) -> list[Finding]:

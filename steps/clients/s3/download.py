@@ -25,9 +25,9 @@ class ObjectStream:
     has no ETag, which happens if files were copied directly into the directory of a file-based S3 server.
     """
 
-    def __init__(self, bucket: _Bucket, key: str) -> None:
+    def __init__(self, bucket: _Bucket, key: str, start: int = 0) -> None:
         self.bucket, self.key = bucket, key
-        self.offset, self.size = 0, -1
+        self.offset, self.size = start, -1
         self._precondition: dict[str, Any] = {}
         self._body: Any = None
         self._full_key = key
@@ -61,8 +61,8 @@ class ObjectStream:
         if self._body is None:
             resume_arguments = {"Range": f"bytes={self.offset}-", **self._precondition} if self.offset else {}
             response = self.bucket.client.get_object(Bucket=self.bucket.name, Key=self._full_key, **resume_arguments)
-            if not self.offset:
-                self.size = int(response["ContentLength"])
+            if self.size < 0 or not self.offset:
+                self.size = self.offset + int(response["ContentLength"])
                 etag, modified = response.get("ETag"), response.get("LastModified")
                 self._precondition = {"IfMatch": etag} if etag else {"IfUnmodifiedSince": modified} if modified else {}
             self._body = response["Body"]

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from importlib.metadata import version
 from typing import Any
@@ -20,6 +20,9 @@ from steps.backups.dumping.dump import check_objects
 from steps.backups.dumping.writer import BackupWriter
 from steps.backups.encryption import SECRET, Cipher, Keyring
 from steps.backups.physical import donor_session
+from steps.backups.physical.base import BaseWriter
+from steps.backups.physical.delta import DeltaCodec
+from steps.backups.physical.frames import BlockEncoder
 from steps.backups.physical.monitor import TOO_MANY_CLONES, Monitor, check_donor, count_encrypted
 from steps.backups.physical.protocol import CloneError, Stage
 from steps.backups.physical.recorder import Recorder
@@ -31,6 +34,7 @@ from steps.core import polling
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import Progress, log
 from steps.core.rate_limit import RateLimiter
+from steps.runbooks.backup.base_choice import BaseChoice
 
 CHECK_SECONDS = 1.0
 _DENIED = 1227
@@ -52,6 +56,7 @@ class PhysicalOptions:
         enabled_events: Scheduled events that are enabled on the primary. They are recorded separately, because a
             secondary's data files do not show which events are enabled.
         diverged: Whether the cluster's members have different data.
+        choice: Makes the backup a differential or a base. By default it is neither.
     """
 
     name: str
@@ -66,6 +71,7 @@ class PhysicalOptions:
     cluster_spec: dict[str, Any] | None = None
     enabled_events: frozenset[tuple[str, str]] = frozenset()
     diverged: bool = False
+    choice: BaseChoice = field(default_factory=BaseChoice)
 
 
 def require_key(keyring: Keyring | None, namespace: str) -> Keyring:
@@ -111,7 +117,7 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
         if len(bucket.keys(prefix)) > 1:
             raise Temporary(taken)
         writer.mark(f"{OPERATOR_REQUESTS}/{options.name}", layout.dumps(origin_fields(options.namespace)))
-        recording = _record(writer, credentials, options)
+        recording = _record_as_chosen(writer, cipher, credentials, options)
         with _dial(credentials, options) as connection:
             after, end = _gtid_executed(connection), datetime.now(UTC)
             check_donor(connection, options.pod)
@@ -139,6 +145,8 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
             | {"enabledEvents": sorted(options.enabled_events)},
             owner=installation_id(),
             diverged=options.diverged,
+            base=options.choice.base.reference if options.choice.base else None,
+            base_reason=options.choice.reason,
         )
         check_objects(bucket, prefix, manifest)
         writer.end(manifest)
@@ -161,7 +169,25 @@ def _gtid_executed(connection: Connection) -> str:
     return str(query(connection, "SELECT @@global.gtid_executed")[0][0]).replace("\n", "")
 
 
-def _record(writer: BackupWriter, credentials: Credentials, options: PhysicalOptions) -> Recording:
+def _record_as_chosen(
+    writer: BackupWriter, cipher: Cipher, credentials: Credentials, options: PhysicalOptions
+) -> Recording:
+    if base := options.choice.base:
+        return _record(writer, credentials, options, lambda _: DeltaCodec(base))
+    if not options.choice.reason:
+        return _record(writer, credentials, options)
+    indexes = BaseWriter(writer.put, cipher)
+    recording = _record(writer, credentials, options, indexes.encoder)
+    indexes.finish()
+    return recording
+
+
+def _record(
+    writer: BackupWriter,
+    credentials: Credentials,
+    options: PhysicalOptions,
+    new_encoder: Callable[[int], BlockEncoder] | None = None,
+) -> Recording:
     bar, lock = Progress(f"backup {options.name}", 0, "bytes"), threading.Lock()
     limiter = RateLimiter(options.rate_limit * 1e6)
 
@@ -179,7 +205,7 @@ def _record(writer: BackupWriter, credentials: Credentials, options: PhysicalOpt
             donor_session.mark_helper(connection)
             yield connection
 
-    recorder = Recorder(dial_helper, writer, options.connections, advance)
+    recorder = Recorder(dial_helper, writer, options.connections, advance, new_encoder)
     try:
         with _dial(credentials, options) as control, _dial(credentials, options) as main, ThreadPoolExecutor(1) as pool:
             query(control, f"SET SESSION wait_timeout = {donor_session.MONITOR_TIMEOUT_SECONDS}")

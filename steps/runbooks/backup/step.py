@@ -13,6 +13,7 @@ import click
 
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.manifest import PHYSICAL, Manifest
+from steps.backups.catalog.verifications import record_damage
 from steps.backups.dump_format.histograms import read_histograms
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
@@ -26,6 +27,7 @@ from steps.backups.dumping.watchdog import SnapshotLost
 from steps.backups.encryption import Keyring
 from steps.backups.loading.missing import MOST_NAMES
 from steps.backups.loading.unfinished import refuse_unfinished_restore
+from steps.backups.physical.base import DamagedBase
 from steps.backups.physical.monitor import DdlDelayed, DonorNeeded
 from steps.backups.status.divergence import find_diverged, write_receipt
 from steps.backups.status.volume import room_advice
@@ -54,6 +56,7 @@ from steps.core.rate_limit import RateLimiter
 from steps.core.report.text import join_names
 from steps.core.submission import submit
 from steps.core.termination import fail_on_sigterm
+from steps.runbooks.backup.base_choice import BASE_AGE_DAYS, BaseChoice, BaseFinder, describe_choice
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.backup.physical import PhysicalOptions, require_key, write_physical_backup
 
@@ -65,11 +68,15 @@ REJOIN_SECONDS = 1800
 class BackupOutputs:
     backup: str = parameter("Name of the backup.", is_global=True)
     rows: int = parameter("Number of rows, or 0 for a physical backup.", is_global=True)
-    bytes: int = parameter("Size in the bucket, in bytes.", is_global=True)
+    bytes: int = parameter("Bytes that the backup has added to the bucket.", is_global=True)
     seconds: float = parameter("Duration in seconds.", is_global=True)
     omitted: str = parameter("Broken views that were left out, separated by commas.", is_global=True)
     inexact: str = parameter(
         "Columns and accounts that a dump cannot hold exactly, each with the reason.", is_global=True, default=""
+    )
+    base: str = parameter("The base that a differential needs.", is_global=True, default="")
+    base_choice: str = parameter(
+        "With differential=true, whether this is a new base and why, or how much it saves.", is_global=True, default=""
     )
 
 
@@ -127,6 +134,16 @@ class BackupOptions(TargetOptions):
         help="Keep the types of decimal, temporal and binary values in JSON documents. If false, a dump reads such "
         "tables faster, but these values are restored as doubles and strings.",
     )
+    differential: bool = option_field(
+        type=click.BOOL,
+        default=False,
+        help="With method=physical, store only the changes since a base. The run takes a new base if it needs one.",
+    )
+    base_age_days: int = option_field(
+        type=click.IntRange(0, 3650),
+        default=BASE_AGE_DAYS,
+        help="With differential=true, take a new base if the last one has this age. 0 takes one now.",
+    )
 
     def check(self) -> None:
         """Raise BadParameters if the options conflict."""
@@ -140,6 +157,8 @@ class BackupOptions(TargetOptions):
                 "method=physical does not support include or exclude, because it copies the whole server. Omit both "
                 "parameters, or use method=tiphys."
             )
+        if self.differential and self.method != PHYSICAL:
+            raise BadParameters("differential=true compares InnoDB pages, so it needs method=physical. Set that too.")
         if self.allow_diverged and self.server in (None, "", "secondary"):
             raise BadParameters(
                 "allow-diverged=true requires a specific member to read from. Set server to a pod name or to primary, "
@@ -202,6 +221,8 @@ def backup(options: BackupOptions) -> BackupOutputs:
             physical=options.method == PHYSICAL,
             diverged=diverged,
             exact_json=options.exact_json,
+            differential=options.differential and not diverged,
+            base_age_days=options.base_age_days,
         )
         with fail_on_sigterm() if job.physical else nullcontext():
             manifest, seconds = back_up(job)
@@ -254,7 +275,8 @@ def _readable_members(
 
 def _outputs(manifest: Manifest, seconds: float) -> BackupOutputs:
     omitted, inexact = ",".join(manifest.omitted), join_names(manifest.inexact, MOST_NAMES)
-    return BackupOutputs(manifest.name, manifest.rows, manifest.size, round(seconds, 3), omitted, inexact)
+    base, choice = manifest.base.name if manifest.base else "", describe_choice(manifest)
+    return BackupOutputs(manifest.name, manifest.rows, manifest.size, round(seconds, 3), omitted, inexact, base, choice)
 
 
 @dataclass(frozen=True)
@@ -274,6 +296,8 @@ class BackupJob:
         physical: Whether to write a physical backup, which ignores `selection` and `bytes_per_chunk`.
         diverged: Whether the members have different data. The backup is then marked, and `latest` skips it.
         exact_json: Whether a dump records the types of the values in JSON documents.
+        differential: Whether a physical backup is a differential or a new base.
+        base_age_days: The age at which a base is replaced.
     """
 
     topology: Topology
@@ -292,6 +316,8 @@ class BackupJob:
     physical: bool = False
     diverged: bool = False
     exact_json: bool = True
+    differential: bool = False
+    base_age_days: int = BASE_AGE_DAYS
 
 
 def back_up(job: BackupJob) -> tuple[Manifest, float]:
@@ -327,6 +353,26 @@ def back_up(job: BackupJob) -> tuple[Manifest, float]:
     return manifest, time.monotonic() - started
 
 
+def _base_finder(job: BackupJob) -> BaseFinder | None:
+    if not (job.physical and job.differential):
+        return None
+    keyring = require_key(job.keyring, job.namespace)
+    return BaseFinder(job.bucket, job.topology.cluster, job.namespace, keyring, job.base_age_days)
+
+
+def _write_or_replace_base(job: BackupJob, request: PhysicalOptions) -> Manifest:
+    """Write a physical backup. If it finds its base damaged, record that, and write a new base instead."""
+    try:
+        return write_physical_backup(job.bucket, job.credentials, request)
+    except DamagedBase as error:
+        assert request.choice.base is not None
+        base = request.choice.base.manifest.name
+        log("backup-yielded", reason=str(error), next="take a new base")
+        record_damage(job.bucket, base, job.namespace, os.environ.get("TIPHYS_WORKFLOW", ""))
+        choice = BaseChoice(reason=f"the file {error.name} of the base {base} was damaged")
+        return write_physical_backup(job.bucket, job.credentials, replace(request, choice=choice))
+
+
 def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
     topology, credentials, bucket = job.topology, job.credentials, job.bucket
     assert topology.primary is not None
@@ -340,7 +386,8 @@ def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
     statuses = read_group_events(topology, credentials).intended
     events = frozenset(name for name, status in statuses.items() if status == ENABLED)
     selection = replace(job.selection, operator_accounts=settings.operator_accounts)
-    source = choose_source(topology, queues, job.server)
+    bases = _base_finder(job)
+    source = choose_source(topology, queues, job.server, bases.server if bases else "")
     name = f"{topology.cluster}-{datetime.now(UTC):%Y%m%d-%H%M%S}"
     log("backup-started", backup=name, source=source.pod, role=source.role, behind=queues.get(source.id, 0))
     # On the primary, DDL that waits for a reader's table would block all queries on it. The instance lock avoids that.
@@ -367,8 +414,9 @@ def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
             enabled_events=events,
             diverged=job.diverged,
         )
-        with read_lease(bucket, name, resumable=False), ddl_lock:
-            return write_physical_backup(bucket, credentials, request)
+        chosen = bases.choose(source.id) if bases else nullcontext(BaseChoice())
+        with read_lease(bucket, name, resumable=False), chosen as choice, ddl_lock:
+            return _write_or_replace_base(job, replace(request, choice=choice))
     options = DumpOptions(
         name,
         topology.cluster,

@@ -2,16 +2,18 @@
 
 The order of deletion ensures that an interruption never leaves a partial backup visible. The step copies
 ``tiphys.json`` to ``removing/NAME``, deletes ``tiphys.json``, checks again for readers, and then deletes the remaining
-objects. The next run finishes any interrupted deletion.
+objects. The next run finishes any interrupted deletion, also if it belongs to an earlier release. A base therefore
+keeps its ``tiphys.json`` until it is certain that no differential needs it.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from steps.backups.catalog.bases import dependents_of
 from steps.backups.catalog.json_head import head_of
-from steps.backups.catalog.leases import active_leases
-from steps.backups.catalog.listing import OPERATOR_REQUESTS, UnfinishedBackup, read_catalog
+from steps.backups.catalog.leases import REMOVING, active_leases
+from steps.backups.catalog.listing import HEAD_BYTES, OPERATOR_REQUESTS, UnfinishedBackup, read_catalog
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.catalog.retention import Decision, RetentionRules
 from steps.backups.dump_format.layout import DONE, INSTANCE, InvalidDump, backup_prefix
@@ -21,9 +23,6 @@ from steps.clients.s3.retry import ObjectUnreadable
 from steps.core.log import log
 from steps.core.timestamps import require_time
 from steps.runbooks.prune_backups.ownership import Ownership
-
-REMOVING = "removing"
-"""Bucket folder that has one marker object for each backup whose deletion has started."""
 
 
 @dataclass(frozen=True)
@@ -41,6 +40,7 @@ class PrunePlan:
         unprefixed_objects: Keys of obsolete objects outside the bucket's prefix.
         foreign: The reason why each finished backup that is not ours is kept, by name. These have no decision.
         records: Objects to write before anything is deleted, by key.
+        bases: Names of the finished backups that differentials can refer to.
     """
 
     rules: RetentionRules
@@ -54,6 +54,7 @@ class PrunePlan:
     unprefixed_objects: list[str] = field(default_factory=list)
     foreign: dict[str, str] = field(default_factory=dict)
     records: dict[str, bytes] = field(default_factory=dict)
+    bases: set[str] = field(default_factory=set)
 
     @property
     def removed(self) -> list[str]:
@@ -72,7 +73,8 @@ def apply(bucket: Bucket, plan: PrunePlan) -> list[str]:
     """
     for key, content in plan.records.items():
         bucket.put(key, content)
-    kept = [name for name in plan.removed if not remove(bucket, name, unprefixed=name in plan.unprefixed)]
+    bases_last = sorted(plan.removed, key=lambda name: name in plan.bases)
+    kept = [name for name in bases_last if not remove(bucket, name, unprefixed=name in plan.unprefixed)]
     kept += [leftover.name for leftover in plan.leftovers if not _remove_leftover(bucket, leftover)]
     for upload in plan.uploads:
         abort_upload(bucket, upload)
@@ -127,6 +129,9 @@ def _remove(bucket: Bucket, layer: Bucket, name: str) -> bool:
         log("removal-skipped", what=f"{name}: {error}")
         return False
     layer.put(marker, content)
+    if head_of(content[:HEAD_BYTES]).get("baseReason") and _is_needed_base(bucket, name):
+        layer.delete(marker)
+        return False
     layer.delete(manifest)
     if _is_being_read(bucket, name):
         layer.put(manifest, content)
@@ -144,6 +149,18 @@ def _remove_rest(bucket: Bucket, name: str) -> None:
     delete_objects(bucket, keys)
     bucket.delete(f"{REMOVING}/{name}")
     log("backup-removed", backup=name, objects=len(keys) + 3)
+
+
+def _is_needed_base(bucket: Bucket, name: str) -> bool:
+    """Check a base that has its marker, so that no new differential can choose it."""
+    # A running differential has a lease until its manifest exists, so read the leases first.
+    if _is_being_read(bucket, name):
+        return True
+    catalog = read_catalog(bucket, leftovers=False)
+    dependents = [each for base in catalog.backups if base.name == name for each in dependents_of(catalog, base)]
+    if dependents:
+        log("backup-kept", backup=name, because=[f"base of {', '.join(dependents)}"])
+    return bool(dependents) or name in catalog.unreadable
 
 
 def _is_being_read(bucket: Bucket, name: str) -> bool:

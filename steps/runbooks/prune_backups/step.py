@@ -18,7 +18,8 @@ from typing import Any
 import click
 
 from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
-from steps.backups.catalog.leases import active_leases
+from steps.backups.catalog.bases import dependents_of
+from steps.backups.catalog.leases import REMOVING, active_leases
 from steps.backups.catalog.listing import (
     BACKUP_NAME,
     OPERATOR_REQUESTS,
@@ -42,7 +43,7 @@ from steps.core.report.text import join_names
 from steps.runbooks.prune_backups.binlogs import PrunedHistory, prune_binlogs
 from steps.runbooks.prune_backups.ownership import Ownership
 from steps.runbooks.prune_backups.record import UNKNOWN, record_key
-from steps.runbooks.prune_backups.removal import REMOVING, PrunePlan, apply, finish_removals
+from steps.runbooks.prune_backups.removal import PrunePlan, apply, finish_removals
 
 ANNOTATION = "tiphys.dev/prune-backups"
 """InnoDBCluster annotation that holds the cluster's retention rules, such as ``keep-daily=14 keep-monthly=12``."""
@@ -187,12 +188,13 @@ def plan_backups(ownership: Ownership, rules: RetentionRules, leases: Mapping[st
     ours = [backup for backup in backups if backup.name not in foreign]
     return PrunePlan(
         rules,
-        decide([_candidate(backup, leases) for backup in ours], rules, ownership.catalog.at),
+        decide(candidates_of(ownership.catalog, ours, leases), rules, ownership.catalog.at),
         {backup.name: backup.size for backup in ours},
         notes=[*notes, *(f"{name}: not removed, because {reason}" for name, reason in foreign.items())],
         unprefixed={backup.name for backup in ours if backup.unprefixed},
         foreign=foreign,
         records=records,
+        bases={backup.name for backup in ours if backup.is_base},
     )
 
 
@@ -270,18 +272,30 @@ def check_known(plan: PrunePlan, catalog: Catalog, cluster: str, namespace: str)
     )
 
 
-def _candidate(backup: Backup, leases: Mapping[str, Sequence[str]]) -> Candidate:
-    return Candidate(
-        backup.name,
-        backup.begin,
-        backup.verdict,
-        backup.name in leases,
-        backup.selection,
-        backup.verification_unreadable,
-        backup.physical,
-        backup.diverged,
-        backup.pod,
-    )
+def candidates_of(catalog: Catalog, backups: Sequence[Backup], leases: Mapping[str, Sequence[str]]) -> list[Candidate]:
+    """Describe those of a catalog's backups to which the retention rules apply."""
+    names = {backup.name for backup in backups}
+
+    def other_dependents(backup: Backup) -> tuple[str, ...]:
+        return tuple(name for name in dependents_of(catalog, backup) if name not in names) if backup.is_base else ()
+
+    return [
+        Candidate(
+            backup.name,
+            backup.begin,
+            backup.verdict,
+            backup.name in leases,
+            backup.selection,
+            backup.verification_unreadable,
+            backup.physical,
+            backup.diverged,
+            backup.pod,
+            is_base=backup.is_base,
+            base=backup.base.name if backup.base else "",
+            needed_by=other_dependents(backup),
+        )
+        for backup in backups
+    ]
 
 
 def _cluster_of(name: str) -> str:

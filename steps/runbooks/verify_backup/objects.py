@@ -7,12 +7,13 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from steps.backups.catalog.leases import read_lease
-from steps.backups.catalog.manifest import MANIFEST, File, Manifest
-from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.catalog.manifest import MANIFEST, BaseReference, File, Manifest
+from steps.backups.catalog.verifications import record_damage
+from steps.backups.dump_format.layout import InvalidDump, backup_prefix
 from steps.backups.scratch.records import (
     OBJECTS,
     Damage,
@@ -51,11 +52,30 @@ def verify_objects(order: Path) -> VerifyObjectsOutputs:
         ):
             manifest = Manifest.parse(bucket.get(backup_prefix(request.backup) + MANIFEST), physical=True)
             result = check_objects(bucket, backup_prefix(request.backup), manifest, request.parallel)
+            if manifest.base:
+                result = _with_base(result, bucket, manifest.base, request)
     path = save_record(OBJECTS, result)
     for damage in result.damaged:
         log("file-damaged", file=damage.what, why=damage.why)
     log("objects-checked", files=result.files, bytes=result.bytes, damaged=len(result.damaged), seconds=result.seconds)
     return VerifyObjectsOutputs(not result.damaged, path)
+
+
+def _with_base(own: ObjectsResult, bucket: Bucket, base: BaseReference, request: VerificationRequest) -> ObjectsResult:
+    """Add the files of a differential's base. If they are damaged, record that for its other differentials."""
+    folder = backup_prefix(base.name)
+    try:
+        manifest = Manifest.parse(bucket.get(folder + MANIFEST), physical=True)
+    except (ObjectNotFound, InvalidDump):
+        manifest = None
+    if manifest is None or (manifest.encryption or {}).get("mac") != base.mac:
+        return replace(own, damaged=(*own.damaged, Damage(f"the base {base.name}", "is missing, damaged or replaced")))
+    found = check_objects(bucket, folder, manifest, request.parallel)
+    if found.damaged:
+        record_damage(bucket, base.name, request.namespace, request.run)
+    damaged = (*own.damaged, *(Damage(f"{each.what} of the base {base.name}", each.why) for each in found.damaged))
+    seconds = round(own.seconds + found.seconds, 3)
+    return replace(own, files=own.files + found.files, bytes=own.bytes + found.bytes, seconds=seconds, damaged=damaged)
 
 
 def check_objects(bucket: Bucket, folder: str, manifest: Manifest, parallel: int) -> ObjectsResult:

@@ -105,7 +105,8 @@ def check_copy(platform, shop, cutoff, passwords):
             assert not query(connection, "SHOW TABLES IN tiphys LIKE 'of_source'")
             assert not query(connection, "SELECT 1 FROM mysql.slave_master_info WHERE channel_name = 'upstream'")
     with connect(platform, COPY) as connection:
-        assert query(connection, "SELECT status FROM information_schema.events") == [("ENABLED",)]
+        events = f"SELECT status FROM information_schema.events WHERE event_schema = '{shop.schema}'"
+        assert query(connection, events) == [("ENABLED",)]
         assert query(connection, "SELECT COUNT(*) FROM mysql_innodb_cluster_metadata.clusters") == [(1,)]
     assert "initDB" not in kube.cluster(COPY)["spec"] and not kube.find("secrets", f"{COPY}-clone-donor")
     assert set(kube.secret(f"{COPY}-root")) == {"rootUser", "rootHost", "rootPassword"}
@@ -121,7 +122,8 @@ def assert_no_scratch(platform, run):
 
 @pytest.mark.soak
 @pytest.mark.timeout(2400)
-def test_physical_backup_is_restored_verified_and_used_for_one_table(platform, tmp_path):
+@pytest.mark.parametrize("differential", [False, True], ids=["plain", "differential"])
+def test_physical_backup_is_restored_verified_and_used_for_one_table(platform, tmp_path, differential):
     kube, key = platform.kube, {"key": base64.b64encode(os.urandom(32)).decode()}
     kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": SECRET}, "stringData": key})
     platform.succeeds("deploy-cluster", cluster=SOURCE, servers=2, routers=1, mycnf=SETTINGS)
@@ -136,7 +138,15 @@ def test_physical_backup_is_restored_verified_and_used_for_one_table(platform, t
                 "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = 1 FOR CHANNEL 'upstream'",
             )
         with shop.writing():
-            backup = platform.succeeds("backup", cluster=SOURCE, method="physical").outputs["backup"]
+            options = {"cluster": SOURCE, "method": "physical", "differential": str(differential).lower()}
+            base = platform.succeeds("backup", **options).outputs["backup"] if differential else ""
+            outputs = platform.succeeds("backup", **options).outputs
+        backup = outputs["backup"]
+        assert (
+            outputs["base"] == base
+            and (f"{backup} needs {base}" in platform.tiphys("backups", "list").stdout) == differential
+        )
+        print(outputs, platform.tiphys("backups", "list").stdout, platform.tiphys("backups", "show", backup).stdout)
         change_root_password(shop, passwords[1])
         shop.commit("CREATE USER clerk IDENTIFIED BY 'Created-after-the-backup-1'")
         shop.archive("on")

@@ -63,6 +63,15 @@ spec:
           - "true"
           - "false"
         value: "true"
+      - name: differential
+        description: With method=physical, store only the changes since a base. The run takes a new base if it needs one.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+      - name: base-age-days
+        description: With differential=true, take a new base if the last one has this age. 0 takes one now.
+        value: "7"
   artifactGC:
     strategy: Never
   entrypoint: backup
@@ -164,6 +173,8 @@ spec:
           - "--memory={{inputs.parameters.memory}}"
           - "--allow-diverged={{inputs.parameters.allow-diverged}}"
           - "--exact-json={{inputs.parameters.exact-json}}"
+          - "--differential={{inputs.parameters.differential}}"
+          - "--base-age-days={{inputs.parameters.base-age-days}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -327,6 +338,8 @@ spec:
           - name: memory
           - name: allow-diverged
           - name: exact-json
+          - name: differential
+          - name: base-age-days
       outputs:
         parameters:
           - name: backup
@@ -342,7 +355,7 @@ spec:
               default: ''
               path: /tmp/outputs/rows
           - name: bytes
-            description: Size in the bucket, in bytes.
+            description: Bytes that the backup has added to the bucket.
             globalName: bytes
             valueFrom:
               default: ''
@@ -365,6 +378,18 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/inexact
+          - name: base
+            description: The base that a differential needs.
+            globalName: base
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/base
+          - name: base-choice
+            description: With differential=true, whether this is a new base and why, or how much it saves.
+            globalName: base-choice
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/base-choice
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next

@@ -15,10 +15,11 @@ from dataclasses import replace
 
 from steps.backups.loading.rows import Target
 from steps.backups.physical.donor import Donor, Offer
+from steps.backups.physical.frames import object_name
 from steps.backups.physical.protocol import Stage
 from steps.backups.physical.seeding import recipient
 from steps.backups.physical.seeding.streams import HeldBackup, SharedBackup
-from steps.backups.physical.stored import DDL, PhysicalBackup, object_name
+from steps.backups.physical.stored import DDL, PhysicalBackup
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session

@@ -17,10 +17,10 @@ from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.encryption import MAGIC
 from steps.backups.physical import monitor, playback, protocol
 from steps.backups.physical.donor import serve
+from steps.backups.physical.frames import DamagedObject
 from steps.backups.physical.protocol import Stage
 from steps.backups.physical.seeding.recipient import remove_channels, undo_replica_role
 from steps.backups.physical.seeding.seed import BACKUP_ANNOTATION
-from steps.backups.physical.stored import DamagedObject
 from steps.backups.physical.unpack import unpack
 from steps.backups.status.backups import backup_status
 from steps.clients.mysql.connection import query, session
@@ -296,7 +296,9 @@ def test_unknown_descriptor_format_is_refused_and_the_donor_is_released(original
     at_stage(monkeypatch, Stage.PAGE_COPY, lambda: monkeypatch.setattr(protocol, "DESCRIPTOR_FORMAT", 99))
     with pytest.raises(Refused, match="descriptor format 100"):
         take(bucket, cluster="format")
-    assert donor_is_free(original) and not leftovers(bucket, "format")
+    # The server deletes the archived redo only when it has also noticed that the other connections are closed.
+    eventually(lambda: donor_is_free(original), "the donor to be free")
+    assert not leftovers(bucket, "format")
 
 
 @pytest.mark.variation
