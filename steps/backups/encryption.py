@@ -199,7 +199,7 @@ class Cipher:
     def tagger(self) -> Callable[[bytes | memoryview], bytes]:
         """Return a function that gives equal content equal tags of 16 bytes (AES-GMAC).
 
-        Nobody can construct a collision without the key, provided that the tags are stored only in encrypted files.
+        A collision cannot be constructed without the key, provided that the tags are stored only in encrypted files.
         """
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 

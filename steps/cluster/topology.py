@@ -237,7 +237,7 @@ DIFFERENT_ROWS = "tiphys.dev/different-rows"
 
 @dataclass(frozen=True)
 class DifferentRows:
-    """What compare-members has found. A rebuilt member has a new UUID, so the result no longer applies to it.
+    """The findings of compare-members. A rebuilt member has a new UUID, so the result no longer applies to it.
 
     Attributes:
         servers: Whether each server differed from the primary of that time, by UUID.

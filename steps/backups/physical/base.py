@@ -39,7 +39,7 @@ class DamagedBase(DamagedObject):
 
 
 class StoredBlock(NamedTuple):
-    """Where a base has a block, and the tag of its content."""
+    """The place of a block in a base, and the tag of its content."""
 
     object: int
     position: int

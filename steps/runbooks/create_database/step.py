@@ -71,7 +71,7 @@ class CreateDatabaseOutputs:
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What exists already of the database, the account and the Secret.
+    """The existing parts of the database, the account and the Secret.
 
     Attributes:
         pattern: The database's name in a grant.
@@ -189,7 +189,7 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
         first = found.account.secret
         names_other_secret = first != found.secret and not OBJECT_NAME.problem(first)
         other = self.kube.find("secrets", first) if names_other_secret else None
-        # In a restored copy, the account names the Secret of the source cluster, which is no obstacle.
+        # In a restored copy, the account names the Secret of the source cluster, which is not an obstacle.
         if other and is_secret_of(other, self.cluster, user):
             return f"{user} already has the Secret {first}; set secret={first}, or set user to another name"
         if others := {found.account.database, found.values.get("database", "")} - {"", found.database}:

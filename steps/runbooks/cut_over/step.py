@@ -124,7 +124,7 @@ class PreflightOutputs:
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What the plan has read. A move that has already ended has only `move` and the earlier comparison.
+    """The facts that the plan has read. A move that has already ended has only `move` and the earlier comparison.
 
     Attributes:
         instruction: What a person must do to make the source read-only. It is empty if the step can do that.

@@ -133,7 +133,7 @@ class DeployClusterOutputs:
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What the plan has read."""
+    """The facts that the plan has read."""
 
     started: float
     deadline: float

@@ -94,7 +94,7 @@ class MigrateInOutputs:
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What the plan has read. A pause and an abandonment need only `move`.
+    """The facts that the plan has read. A pause and an abandonment need only `move`.
 
     Attributes:
         move: The record with which the run continues.

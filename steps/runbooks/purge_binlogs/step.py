@@ -64,7 +64,7 @@ class PurgeBinlogsOutputs:
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What the plan has read."""
+    """The facts that the plan has read."""
 
     accepted: Collection[str]
     keep_seconds: int

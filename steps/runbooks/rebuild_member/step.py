@@ -94,7 +94,7 @@ class RebuildMemberOutputs:
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What the plan has read. It has no `facts` if an earlier attempt has already deleted the member's claim."""
+    """The facts that the plan has read. `facts` is None if an earlier attempt has deleted the member's claim."""
 
     pod: str
     is_deleted: bool = False

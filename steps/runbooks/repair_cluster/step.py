@@ -118,7 +118,7 @@ class RepairClusterOutputs:
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What the plan has read."""
+    """The facts that the plan has read."""
 
     request: Request
     surveyor: Surveyor

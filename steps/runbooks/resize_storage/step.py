@@ -73,7 +73,7 @@ class ResizeStorageOutputs:
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What the plan has read."""
+    """The facts that the plan has read."""
 
     size: str
     resize: ResizePlan

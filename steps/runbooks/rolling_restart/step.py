@@ -72,7 +72,7 @@ class RollingRestartOutputs:
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What the plan has read. `earlier` has the pods that an interrupted attempt of this run has restarted."""
+    """The facts of the plan. `earlier` has the pods that an interrupted attempt of this run has restarted."""
 
     began: str
     restart_options: RestartOptions

@@ -90,7 +90,7 @@ class RotateCredentialsOutputs:
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What the plan has read."""
+    """The facts that the plan has read."""
 
     actions: Sequence[tuple[Rotation, Action]]
     warnings: Sequence[str]

@@ -89,7 +89,7 @@ class ScaleClusterOutputs:
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What the plan has read."""
+    """The facts that the plan has read."""
 
     scaling: Scaling
     git_change: str = ""

@@ -66,7 +66,7 @@ class SetConfigOutputs:
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What the plan has read.
+    """The facts that the plan has read.
 
     Attributes:
         survey: The members' settings and the changes that they need. A resumed run reads them in `apply`.

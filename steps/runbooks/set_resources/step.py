@@ -96,7 +96,7 @@ class SetResourcesOutputs:
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What the plan has read."""
+    """The facts that the plan has read."""
 
     change: Change
     suspended: ClusterLock | None = None

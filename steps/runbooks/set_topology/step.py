@@ -81,7 +81,7 @@ class SetTopologyOutputs:
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What the plan has read."""
+    """The facts that the plan has read."""
 
     target: Mode
     lifetime_seconds: int

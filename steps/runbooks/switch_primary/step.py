@@ -96,7 +96,7 @@ class SwitchPrimaryOutputs:
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What the plan has read."""
+    """The facts that the plan has read."""
 
     old_primary: str
     new_primary: str = ""

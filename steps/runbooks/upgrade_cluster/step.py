@@ -186,7 +186,7 @@ def _acceptance(plan: Plan, cluster: Cluster, options: CheckUpgradeOptions) -> l
 
 @dataclass(frozen=True, kw_only=True)
 class _Found:
-    """What the plan has read."""
+    """The facts that the plan has read."""
 
     target: Version
     state: Mapping[str, Any]
