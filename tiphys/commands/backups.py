@@ -95,7 +95,8 @@ def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str 
         return
     if finished:
         click.echo("\n".join(table(backup_rows(catalog, finished, decisions), COLUMNS)))
-        click.echo(total_line(finished))
+        # Scripts read each line below the header as a backup, so the total does not go to stdout.
+        click.echo(total_line(finished), err=True)
     else:
         click.echo(_without_backups(cluster, only, {backup.cluster for backup in catalog.backups}))
     if spans:
