@@ -11,11 +11,13 @@ from steps.backups.catalog.retention import RetentionRules
 from steps.backups.physical.donor import serve
 from steps.backups.physical.protocol import Stage
 from steps.clients.s3.inventory import delete_objects
+from steps.runbooks.backup.release import release
 from steps.runbooks.prune_backups.removal import apply, finish_removals
 from steps.runbooks.prune_backups.step import make_plan
 from tests.help import PROJECT
 from tests.help.backups.physical import COPY, DONOR, clone_from, clone_server, contents, fill, opened, sql, take
 from tests.help.backups.server import wait_for_a_free_name
+from tests.help.mysql.group import ROOT
 
 CLUSTER = "shop"
 _KILLED_BACKUP = """
@@ -154,6 +156,8 @@ class History:
         stage = self.random.choice([Stage.FILE_COPY, Stage.PAGE_COPY, Stage.REDO_COPY])
         command = [sys.executable, "-c", _KILLED_BACKUP, str(int(stage)), self.server.address]
         assert subprocess.run(command, cwd=PROJECT).returncode == -9
+        # The workflow's exit handler does this. Until then, the abandoned clone session can block ALTER TABLE.
+        release(self.server.address, ROOT, "donor")
         if self.random.random() < 0.8:  # This imitates the expiry of the killed step's leases.
             delete_objects(self.bucket, self.bucket.keys("readers/"))
 
