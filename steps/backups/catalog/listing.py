@@ -127,6 +127,11 @@ class Backup:
     def physical(self) -> bool:
         return self.method == PHYSICAL
 
+    @property
+    def standalone_size(self) -> int:
+        """The size, or for a differential that of its base, which estimates the size of the next base."""
+        return self.base.size if self.base else self.size
+
     def describe_base_problem(self) -> str:
         return f"{self.name} needs the base {self.base.name}, which {self.base_problem}" if self.base else ""
 

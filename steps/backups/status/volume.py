@@ -40,7 +40,7 @@ def check_backup_volume(cluster: str, backup_bytes: int = 0) -> list[Finding]:
     seen = f"the backup volume is {used:.0%} full"
     free = int(headers.get(gateway.FREE_HEADER, backup_bytes))
     if used < DISK_HIGH and free < backup_bytes:
-        seen = f"the backup volume has {format_bytes(free)} free, and the last backup took {format_bytes(backup_bytes)}"
+        seen = f"the backup volume has {format_bytes(free)} free, and a backup needs about {format_bytes(backup_bytes)}"
         return [Finding(CHECK, WARNING, seen, "the next backup will fail", advice=room_advice(cluster))]
     if used < DISK_HIGH:
         return [Finding(CHECK, OK, seen)]

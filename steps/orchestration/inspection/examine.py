@@ -99,7 +99,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
             *check_logins(kube, snapshot, credentials, timeout),
         ],
         backup_volume=[
-            *check_backup_volume(cluster, latest[0].size if latest else 0),
+            *check_backup_volume(cluster, latest[0].standalone_size if latest else 0),
             *check_last_backup(kube, resource),
         ],
         move=check_move(snapshot, credentials, timeout),

@@ -83,6 +83,7 @@ def test_differential_is_small_and_unpacks_beside_its_base(bucket, pair, tmp_pat
     base, differential = pair
     assert base.base_reason == "there was no base" and differential.base.name == base.name
     assert differential.size < base.size / 10 and not bucket.keys("readers/")
+    assert {each.standalone_size for each in listed(bucket).values()} == {listed(bucket)[base.name].size}
     folder = download(bucket, differential, tmp_path)
     with pytest.raises(StepError, match=f"needs its base {base.name} in {tmp_path / base.name}"):
         PhysicalBackup(FolderSource(folder))
