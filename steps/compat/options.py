@@ -11,12 +11,14 @@ from typing import Any
 def from_parameters(current: Callable[..., Any], names: Sequence[str], /, *arguments: Any, **keywords: Any) -> Any:
     """Call `current` with an options object that is built from a call with the released parameters `names`.
 
-    A call that already passes the object is forwarded unchanged. Omitted parameters get their option's default.
+    Each released signature requires at least two arguments. A call with one argument therefore passes the object, and
+    is forwarded unchanged, whatever the object's class. Omitted parameters get their option's default.
     """
+    passes_object = len(arguments) + len(keywords) == 1
+    if passes_object:
+        return current(*arguments, **keywords)
     [parameter] = inspect.signature(current).parameters
     options = typing.get_type_hints(current)[parameter]
-    if any(isinstance(each, options) for each in (*arguments, *keywords.values())):
-        return current(*arguments, **keywords)
     if len(arguments) > len(names):
         raise TypeError(f"{current.__name__}() takes {len(names)} positional arguments, not {len(arguments)}")
     return current(options(**dict(zip(names, arguments, strict=False)), **keywords))

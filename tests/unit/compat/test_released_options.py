@@ -5,9 +5,12 @@ import functools
 import inspect
 import typing
 from pkgutil import resolve_name
+from types import SimpleNamespace
 
 import pytest
 
+from steps.compat.options import from_parameters
+from steps.core.declare import TargetOptions
 from steps.moved import MovedModules
 from tests.help import PROJECT
 
@@ -62,10 +65,32 @@ def test_line_has_the_parameter_order_of_every_release(place):
         assert set(keyword_only) <= set(listed)
 
 
-@pytest.mark.parametrize("place", LISTED)
-def test_each_listed_name_is_a_field_of_the_options_object(place):
+def option_fields(place):
     function = resolve_name(place)
     function = inspect.unwrap(getattr(function, "function", function))
     [parameter] = inspect.signature(function).parameters
-    fields = dataclasses.fields(typing.get_type_hints(function)[parameter])
-    assert set(LISTED[place]) <= {field.name for field in fields}
+    return dataclasses.fields(typing.get_type_hints(function)[parameter])
+
+
+@pytest.mark.parametrize("place", LISTED)
+def test_each_listed_name_is_a_field_of_the_options_object(place):
+    assert set(LISTED[place]) <= {field.name for field in option_fields(place)}
+
+
+@pytest.mark.parametrize("place", LISTED)
+def test_no_released_call_has_only_one_argument(place):
+    required = [
+        field for field in option_fields(place) if field.default is field.default_factory is dataclasses.MISSING
+    ]
+    assert len(required) >= 2
+
+
+def test_single_argument_is_the_options_object_whatever_its_class():
+    def echo(options: TargetOptions):
+        return options
+
+    call = functools.partial(from_parameters, echo, ["namespace", "cluster"])
+    own = SimpleNamespace(namespace="mysql", cluster="shop")
+    assert call(own) is own
+    assert call(options=own) is own
+    assert call("mysql", cluster="shop") == TargetOptions(namespace="mysql", cluster="shop")
