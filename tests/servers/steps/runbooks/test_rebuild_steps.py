@@ -271,8 +271,9 @@ def test_extra_gtid_on_an_online_member_is_found_in_a_donor_and_in_the_result(ku
     # An ONLINE member would replicate a real transaction to the group, so inject the extra GTID into the query result.
     real, extra = held_gtids.query, [(f"{SOURCE}:9",)]
 
-    def with_extra(connection, statement):
-        return real(connection, statement) + (extra if connection.server_host == THREE[2] else [])
+    def with_extra(connection, statement, *parameters):
+        reads_rebuilt_member = connection.server_host == THREE[2] and "@@global.gtid_executed" in statement
+        return real(connection, statement, *parameters) + (extra if reads_rebuilt_member else [])
 
     plan = preflight()
     monkeypatch.setattr(held_gtids, "query", with_extra)

@@ -10,10 +10,10 @@ import json
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
-from types import SimpleNamespace
 
 import pytest
 
+from steps.backups.catalog.listing import Backup, Catalog, Verification
 from steps.backups.status.backups import backup_status, judge_backups
 from steps.orchestration.inspection.outputs import cluster_metrics
 from tests.help.tiphys.promtool import DAY, END, HOUR, MINUTE, Controller, Promtool, promtool, rendered_rules
@@ -258,22 +258,21 @@ def test_stale_backup_alerts_a_day_after_the_checks_and_the_controller_stopped(p
     assert_alerts(promtool, [too_old(history, "1d 8h 0m 0s")], 33 * HOUR, only="BackupTooOld")
 
 
+def listed_backup(begin, verdict):
+    verification = Verification(verdict, begin, None, None, "run", "") if verdict else None
+    return Backup("b", "shop", "team", begin, begin, 1, 1, "tiphys", None, "", "", verification)
+
+
 def test_backup_alerts_fire_exactly_if_the_check_has_a_finding(promtool: Promtool) -> None:
     """Test each combination of age limit, opt-in label, cluster age and backups. The real check computes the gauges."""
     now, histories, expected = datetime.fromtimestamp(END, UTC), [], []
     states = ([], [(1, "")], [(3, "")], [(5, "PASS")], [(1, "FAIL")], [(1, "FAIL"), (3, "")])
     cases = [(a, b, c, d) for a in (2, 4) for b in ("on", "off") for c in (3, 100) for d in states]
     for number, (limit, label, age, state) in enumerate(cases):
-        found = [
-            SimpleNamespace(
-                name="b", begin=now - timedelta(hours=hours), verdict=verdict, verification=None, omitted=()
-            )
-            for hours, verdict in state
-        ]
+        found = [listed_backup(now - timedelta(hours=hours), verdict) for hours, verdict in state]
         meta = {"name": "shop", "namespace": "team", "labels": {"tiphys.dev/backups": label}}
         meta["creationTimestamp"] = (now - timedelta(hours=age)).isoformat()
-        catalog = SimpleNamespace(at=now, latest=lambda *_, found=found, **__: found)
-        status = backup_status({"metadata": meta}, catalog, timedelta(hours=limit))
+        status = backup_status({"metadata": meta}, Catalog(now, found), timedelta(hours=limit))
         (entry,) = json.loads(cluster_metrics([], [], {"shop": status}))
         values = {key: int(value) for key, value in entry.items() if key != "cluster"}
         histories.append(History(f"case-{number}").hourly(HOURS[-2:], **values))

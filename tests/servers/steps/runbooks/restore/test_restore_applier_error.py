@@ -39,8 +39,9 @@ def test_load_stops_with_the_error_also_in_a_retry_unless_it_is_accepted(kube, b
         commit, histories = rows._commit, []
 
         def commit_and_wait(*arguments):
-            commit(*arguments)
+            # Read the setting first, because the secondary ends its sessions when it leaves the group.
             histories.append(sql(secondary, f"SELECT @@{HISTORY}")[0][0])
+            commit(*arguments)
             eventually(lambda: sql(secondary, STATE) == [("ERROR",)], "the secondary to leave")
 
         monkeypatch.setattr(rows, "_commit", commit_and_wait)
