@@ -236,9 +236,9 @@ def as_new(server: Server) -> None:
     query(connection, "SET GLOBAL read_only = OFF")  # This also turns off super_read_only, but not the reverse.
     query(connection, "SET GLOBAL local_infile = ON")
     query(connection, "SET foreign_key_checks = 0")
-    for (schema,) in query(
-        connection, "SELECT schema_name FROM information_schema.schemata_extensions WHERE options > ''"
-    ):
+    has_read_only_schemas = connection.server_version >= (8, 0, 22)
+    read_only = "SELECT schema_name FROM information_schema.schemata_extensions WHERE options > ''"
+    for (schema,) in query(connection, read_only) if has_read_only_schemas else ():
         query(connection, f"ALTER SCHEMA {quoted(schema)} READ ONLY = 0")
     for (schema,) in query(connection, "SHOW DATABASES"):
         if schema == SCHEMA and query(connection, METADATA_LAYOUT) == server.metadata_layout:

@@ -6,6 +6,7 @@ import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
+from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.spec.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest, new_cluster, root_secret
 from tests.help.cluster.chart_cluster import RESOURCES
 from tests.help.scenarios.cluster_health import topology
@@ -53,7 +54,8 @@ def test_copy_of_a_deleted_production_cluster_has_its_spec_and_data(platform: Pl
     assert run_sql(platform, copy, "SELECT id, @@max_connections FROM s.t") == [(42, 777)]
     assert run_sql(platform, copy, "SELECT user FROM mysql.user WHERE user IN ('mysqladmin', 'mysqlrouter')") == []
     created = kube.cluster(copy)
-    assert created["metadata"]["labels"] == {ENVIRONMENT_LABEL: "production", DRILLS_LABEL: "forbidden"}
+    labels = {ENVIRONMENT_LABEL: "production", DRILLS_LABEL: "forbidden", JOIN_GUARD: "on"}
+    assert created["metadata"]["labels"] == labels
     assert (created["spec"]["serviceAccountName"], created["spec"]["router"]["instances"]) == (f"{name}-sa", 0)
     assert kube.get("persistentvolumeclaims", f"datadir-{copy}-0")["spec"]["resources"]["requests"]["storage"] == "7Gi"
     (server,) = [each for each in kube.get("pods", f"{copy}-0")["spec"]["containers"] if each["name"] == "mysql"]

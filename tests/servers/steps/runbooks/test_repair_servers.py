@@ -21,6 +21,7 @@ from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.cluster.topology import read_topology
 from steps.core.errors import BadParameters, Refused, TimedOut
+from steps.orchestration.diagnosis.follow_up import follow_up
 from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.repair_cluster.archive import read_archived
 from steps.runbooks.repair_cluster.step import repair_cluster, repair_preflight
@@ -194,13 +195,12 @@ def schemas(server):
 
 
 def offered(**decisions):
-    """Return the text of a refused dry run, and the decisions in each of its commands."""
+    """Return the text of a refused dry run, and the decisions in each repair that it advises."""
     with pytest.raises(Refused) as refused:
         preflight(**decisions)
-    text = refused.value.outputs.plan
-    commands = re.findall(r"tiphys submit repair-cluster -n tiphys -p cluster=demo (.*) -p dry-run=false --wait", text)
-    choices = [dict(re.findall(r"-p (\w+)=(\S+)", each.replace("from=", "winner="))) for each in commands]
-    return " ".join(text.split()), choices
+    runs = [each.parameters for each in refused.value.advice if each.runbook == "repair-cluster"]
+    choices = [{"accept": run.get("accept"), "winner": run.get("from"), "fenced": run.get("fenced")} for run in runs]
+    return " ".join(refused.value.outputs.plan.split()), choices
 
 
 @pytest.mark.soak
@@ -225,18 +225,23 @@ def test_errant_writes_are_told_from_setup_and_channel_transactions(kube, tmp_pa
 
         write_outside_group(first, "SET gtid_next = 'AUTOMATIC:fix'", "CREATE SCHEMA errant")
         mark = f"demo-0 has 1 transaction ({uuid}:fix:1) that the group never committed"
-        text, choices = offered(**alone)
-        assert mark in text and [each["winner"] for each in choices] == ["demo-0"]
+        text, _ = offered(**alone)
+        assert mark in text and re.findall(r"With from=(\S+):", text) == ["demo-0"]
 
         second.start()
         second.wait()
-        text, (discard, _) = offered()
+        # One choice spreads the errant write and the other discards a committed one, so neither is preferred.
+        text, (spread, discard) = offered()
+        assert (spread["winner"], discard["winner"]) == ("demo-0", "demo-1")
         assert mark in text and "not kept: demo-0 has 2 transactions" in text
         with pytest.raises(Refused, match="never committed"):
             repair()
         done = repair(**discard)
         assert done.new_primary == "demo-1" and not schemas(second) & {"ahead", "errant"}
-        assert "-n tiphys -p cluster=demo -p member=demo-0 -p accept=divergence,errant-transactions" in done.summary
+        rebuild = "-n tiphys -p cluster=demo -p member=demo-0 -p accept=divergence,errant-transactions"
+        advice = follow_up("repair-cluster", {"namespace": "tiphys", "cluster": "demo"}, is_refused=False)
+        assert [each.runbook for each in advice[:2]] == ["backup", "rebuild-member"]
+        assert rebuild in advice[1].command("tiphys")
 
 
 @pytest.mark.soak
