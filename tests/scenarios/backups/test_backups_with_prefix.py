@@ -3,7 +3,6 @@
 These tests start a separate local platform, because the prefix cannot be removed once it is set.
 """
 
-import shlex
 from contextlib import closing
 
 import pytest
@@ -11,6 +10,7 @@ import pytest
 from steps.clients.s3.bucket import Bucket
 from tests.help.scenarios.platform_run import start, stop
 from tests.help.scenarios.schedules import postponed
+from tests.help.tiphys.next_command import next_command
 from tiphys.local.process.settings import Settings
 from tiphys.local.s3.credentials import load_or_make
 
@@ -62,7 +62,7 @@ def test_import_uses_keys_under_the_prefix(own_platform, tmp_path):
         dry = platform.tiphys("import", str(file), "-c", "solo", "--schema", "my größe", "--dry-run")
         assert dry.returncode == 0 and len(root.keys("team-a/imports/")) == 1 and not root.keys("imports/"), dry
 
-        done = platform.tiphys(*shlex.split(dry.stdout.partition("run: tiphys ")[2].splitlines()[0]))
+        done = platform.tiphys(*next_command(dry.stdout))
         assert done.returncode == 0 and "1 table in my größe" in done.stdout and not root.keys("team-a/imports/"), done
 
         root.put("team-a/imports/own.sql", file.read_bytes())

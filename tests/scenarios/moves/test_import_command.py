@@ -3,7 +3,6 @@
 import base64
 import gzip
 import os
-import shlex
 
 import pytest
 
@@ -11,13 +10,10 @@ from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import journal
 from steps.cluster.topology import read_topology
 from tests.help.runbooks.import_sql import DUMP_OPTIONS, SHOP, contents, run_client
+from tests.help.tiphys.next_command import next_command
 from tests.help.waiting import eventually
 
 CLUSTER = "imported"
-
-
-def next_command(output):
-    return shlex.split(output.partition("Next:")[2].partition(" tiphys ")[2].replace("\\\n", ""))
 
 
 @pytest.mark.soak
