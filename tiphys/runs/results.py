@@ -71,8 +71,8 @@ def result(workflow: Object) -> list[Text]:
     words = [Text(f"Verdict: {verdict}", STYLES.get(verdict, "bold"))] if verdict else []
     sentence = result_sentence(workflow)
     is_carried_out = bool(summary) and phase_of(workflow) == "Succeeded" and not is_dry_run(workflow)
-    has_run_drills = verdict in ("FAIL", "INVALID", "ABORTED")
-    texts = [sentence] if sentence else [summary, "" if is_carried_out or has_run_drills else plan]
+    has_bad_verdict = verdict in ("FAIL", "INVALID", "ABORTED")
+    texts = [sentence] if sentence else [summary, "" if is_carried_out or has_bad_verdict else plan]
     words += [Text(line) for text in dict.fromkeys(texts) for line in fitted(text, indent=2 if "\n" in text else 0)]
     figures = sorted(_with_unit(name, value) for name, value in outputs.items() if _is_news(name, value, sentence))
     width = max((len(name) for name, _ in figures), default=0) + 2

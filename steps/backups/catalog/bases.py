@@ -34,7 +34,7 @@ def with_base_problem(differential: Backup, base: Backup | None, *, lacks_files:
     problem = ""
     if base is None:
         problem = "is missing or unreadable"
-    elif differential.base and differential.base.mac != (base.encryption or {}).get("mac"):
+    elif differential.base and not differential.base.matches(base.encryption):
         problem = "has been replaced"
     elif lacks_files:
         problem = "lacks files"

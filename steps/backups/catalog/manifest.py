@@ -77,6 +77,10 @@ class BaseReference:
         base = document.get("base")
         return cls(str(base["name"]), str(base["mac"]), int(base["bytes"])) if base else None
 
+    def matches(self, encryption: Mapping[str, Any] | None) -> bool:
+        """Return whether the backup with these encryption parameters is the base, and not another of its name."""
+        return (encryption or {}).get("mac") == self.mac
+
     def to_json(self) -> dict[str, Any]:
         return {"name": self.name, "mac": self.mac, "bytes": self.size}
 

@@ -68,7 +68,7 @@ def _with_base(own: ObjectsResult, bucket: Bucket, base: BaseReference, request:
         manifest = Manifest.parse(bucket.get(folder + MANIFEST), physical=True)
     except (ObjectNotFound, InvalidDump):
         manifest = None
-    if manifest is None or (manifest.encryption or {}).get("mac") != base.mac:
+    if manifest is None or not base.matches(manifest.encryption):
         return replace(own, damaged=(*own.damaged, Damage(f"the base {base.name}", "is missing, damaged or replaced")))
     found = check_objects(bucket, folder, manifest, request.parallel)
     if found.damaged:
