@@ -41,6 +41,7 @@ from tests.help.backups.physical import (
     sql,
 )
 from tests.help.server_fixtures import cleared_bucket as cleared_bucket  # Imported as a pytest fixture.
+from tests.help.waiting import eventually
 from tiphys.fleet.stored import Manifests, StoredCluster
 from tiphys.runs.backups import base_lines
 
@@ -61,10 +62,21 @@ def change_every_page():
     sql(SOURCE, "UPDATE shop.orders SET k = k DIV 2 + 1 WHERE id % 4 = 0", "FLUSH TABLES shop.orders FOR EXPORT")
 
 
+def wait_for_checkpoint():
+    """A clone includes the redo since the last checkpoint, which is a large share of such a small backup."""
+
+    def lsn(name):
+        return int(sql(SOURCE, f"SHOW GLOBAL STATUS LIKE 'Innodb_redo_log_{name}_lsn'")[0][1])
+
+    written = lsn("current")
+    eventually(lambda: lsn("checkpoint") >= written, "a checkpoint")
+
+
 @pytest.fixture
 def pair(bucket):
     base = take_next(bucket, SOURCE)
     change_every_page()
+    wait_for_checkpoint()
     return base, take_next(bucket, SOURCE)
 
 
