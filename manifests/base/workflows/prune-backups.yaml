@@ -134,7 +134,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.5.0"
+            value: "0.6.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -238,7 +238,7 @@ spec:
                 optional: true
           - name: TIPHYS_RUNBOOK
             value: prune-backups
-        image: ghcr.io/tiphys/step:0.5.0
+        image: ghcr.io/tiphys/step:0.6.0
         resources:
           limits:
             cpu: "1"
@@ -368,7 +368,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.5.0"
+            value: "0.6.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -379,7 +379,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: prune-backups
-        image: ghcr.io/tiphys/step:0.5.0
+        image: ghcr.io/tiphys/step:0.6.0
         resources:
           limits:
             cpu: "1"
