@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
@@ -87,7 +88,6 @@ def connect(
     timeouts: dict[str, Any] = {}
     if read_timeout is not None:
         timeouts = {"read_timeout": max(1, round(read_timeout)), "write_timeout": max(1, round(read_timeout))}
-    workflow = os.environ.get("TIPHYS_WORKFLOW")
     connection = driver.Connection(
         trust=credentials.trust,
         is_router=port in (ROUTER_RW_PORT, ROUTER_RO_PORT),
@@ -101,7 +101,7 @@ def connect(
         ssl_disabled=not tls,
         allow_local_infile=local_infile,
         charset="utf8mb4",
-        conn_attrs={WORKFLOW_ATTRIBUTE: workflow[:63]} if workflow else {},
+        conn_attrs=_attributes(),
         **timeouts,
     )
     if credentials.eventual:
@@ -111,6 +111,14 @@ def connect(
             close(connection)
             raise
     return connection
+
+
+def _attributes() -> dict[str, str]:
+    """Return the connection attribute by which other runs recognize a step's session."""
+    if workflow := os.environ.get("TIPHYS_WORKFLOW"):
+        return {WORKFLOW_ATTRIBUTE: workflow[:63]}
+    is_run_by_hand = os.path.basename(sys.argv[0]) == "step"
+    return {"program_name": "tiphys"} if is_run_by_hand else {}
 
 
 @contextmanager

@@ -1,0 +1,68 @@
+"""Sessions of an ordinary account that hold a transaction or a lock, or that wait for one."""
+
+from __future__ import annotations
+
+from contextlib import closing, contextmanager, suppress
+
+import mysql.connector
+
+from steps.clients.mysql.connection import query
+from steps.core.threads import start_daemon
+from tests.help.waiting import eventually
+
+PASSWORD = "Only-for-tests-1"
+USERS = ("app", "mysqlrouter")
+
+
+class Sessions:
+    def __init__(self):
+        self._open = []
+
+    def hold(self, server, *statements, user="app", **options):
+        """Run statements in the schema `busy`, and return the connection, which stays open."""
+        login = {"user": user, "password": PASSWORD, "database": "busy"}
+        connection = mysql.connector.connect(host=server.address, autocommit=True, use_pure=True, **login, **options)
+        self._open.append((server, connection))
+        for statement in statements:
+            query(connection, statement)
+        return connection
+
+    def start(self, server, statement):
+        """Start a statement that does not return at once. Return its session's ID and its future."""
+        connection = self.hold(server)
+        result = start_daemon(lambda: query(connection, statement))
+        running = "SELECT 1 FROM performance_schema.processlist WHERE id = %s AND info = %s"
+        with closing(server.connect()) as root:
+            eventually(lambda: query(root, running, [connection.connection_id, statement]))
+        return connection.connection_id, result
+
+    def end(self):
+        while self._open:
+            server, connection = self._open.pop()
+            with closing(server.connect()) as root, suppress(mysql.connector.Error):
+                query(root, f"KILL {connection.connection_id}")
+            connection._socket.close_connection()  # `close` would wait for a statement that another thread runs.
+
+
+@contextmanager
+def busy_schema(primary, members=()):
+    """Create the tables `stock`, with one row, and `orders`. Yield a `Sessions`, and end its sessions afterwards."""
+    with closing(primary.connect()) as root:
+        query(root, "DROP SCHEMA IF EXISTS busy")
+        query(root, "CREATE SCHEMA busy")
+        for table in ("stock", "orders"):
+            query(root, f"CREATE TABLE busy.{table} (id INT AUTO_INCREMENT PRIMARY KEY, n INT)")
+        query(root, "INSERT INTO busy.stock VALUES (1, 0)")
+        for user in USERS:
+            query(root, f"CREATE USER IF NOT EXISTS {user} IDENTIFIED BY '{PASSWORD}'")
+            query(root, f"GRANT ALL ON busy.* TO {user}")
+            query(root, f"GRANT RELOAD ON *.* TO {user}")
+        [(gtids,)] = query(root, "SELECT @@global.gtid_executed")
+    for member in members:
+        with closing(member.connect()) as root:
+            query(root, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s)", [gtids])
+    sessions = Sessions()
+    try:
+        yield sessions
+    finally:
+        sessions.end()
