@@ -10,9 +10,9 @@ from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MEASURING
 
 DESCRIPTION = """\
-Makes another member the primary: the member named in `to`, or else the best candidate. No server stops, and running
-transactions can finish. The run succeeds when a majority of the members confirms the new primary and every Router
-sends writes to it.
+Makes another member the primary: the member named in `to`, or else the best candidate. No server stops. Open
+transactions and table locks get `transaction-seconds` to finish, while the other clients keep working. The run succeeds
+when a majority of the members confirms the new primary and every Router sends writes to it.
 
 Test clients write during the switch to measure how long writes stop. The switch is refused if the group is not healthy
 enough, if it is in multi-primary mode, or if a drill or another runbook is active. `dry-run` shows which member would

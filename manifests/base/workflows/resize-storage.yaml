@@ -41,6 +41,12 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: transaction-seconds
+        description: Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.
+        value: "20"
+      - name: accept
+        description: 'Losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: resize-storage-gate
@@ -101,6 +107,8 @@ spec:
           - "--restart-after-seconds={{inputs.parameters.restart-after-seconds}}"
           - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
+          - "--accept={{inputs.parameters.accept}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -157,6 +165,8 @@ spec:
           - name: restart-after-seconds
           - name: allow-outage
           - name: dry-run
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
             value: "false"
       outputs:
@@ -445,6 +455,10 @@ spec:
                   value: '{{workflow.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
             template: resize-storage-gate-resize-storage-run
@@ -472,6 +486,8 @@ spec:
           - name: restart-after-seconds
           - name: allow-outage
           - name: dry-run
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -500,6 +516,10 @@ spec:
                   value: '{{inputs.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: resize-storage

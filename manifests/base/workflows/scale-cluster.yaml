@@ -47,6 +47,12 @@ spec:
       - name: timeout-seconds
         description: Seconds to wait for each server that is added or removed.
         value: "900"
+      - name: transaction-seconds
+        description: 'Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile. If empty, no session is ended: the run waits, and is then refused.'
+        value: ''
+      - name: accept
+        description: 'Losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: scale-cluster-gate
@@ -108,6 +114,8 @@ spec:
           - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
+          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
+          - "--accept={{inputs.parameters.accept}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -165,6 +173,8 @@ spec:
           - name: allow-outage
           - name: dry-run
           - name: timeout-seconds
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
             value: "false"
       outputs:
@@ -211,6 +221,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: summary
+            description: Ended sessions, long pauses and interruptions. Empty if there were none.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -473,6 +489,10 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: timeout-seconds
                   value: '{{workflow.parameters.timeout-seconds}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
             template: scale-cluster-gate-scale-cluster-run
@@ -501,6 +521,8 @@ spec:
           - name: allow-outage
           - name: dry-run
           - name: timeout-seconds
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -533,6 +555,10 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: scale-cluster-gate-scale-cluster-run-slot
@@ -549,6 +575,8 @@ spec:
           - name: allow-outage
           - name: dry-run
           - name: timeout-seconds
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -579,6 +607,10 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: scale-cluster
@@ -595,6 +627,8 @@ spec:
           - name: allow-outage
           - name: dry-run
           - name: timeout-seconds
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -625,6 +659,10 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: scale-cluster-gate-scale-cluster-run-lock

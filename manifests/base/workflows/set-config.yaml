@@ -42,6 +42,12 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: transaction-seconds
+        description: Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.
+        value: "20"
+      - name: accept
+        description: 'Losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: set-config-gate
@@ -101,6 +107,8 @@ spec:
           - "--member-timeout-seconds={{inputs.parameters.member-timeout-seconds}}"
           - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
+          - "--accept={{inputs.parameters.accept}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -156,6 +164,8 @@ spec:
           - name: member-timeout-seconds
           - name: allow-outage
           - name: dry-run
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
             value: "false"
       outputs:
@@ -448,6 +458,10 @@ spec:
                   value: '{{workflow.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
             template: set-config-gate-set-config-run
@@ -474,6 +488,8 @@ spec:
           - name: member-timeout-seconds
           - name: allow-outage
           - name: dry-run
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -502,6 +518,10 @@ spec:
                   value: '{{inputs.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: set-config-gate-set-config-run-slot
@@ -516,6 +536,8 @@ spec:
           - name: member-timeout-seconds
           - name: allow-outage
           - name: dry-run
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -542,6 +564,10 @@ spec:
                   value: '{{inputs.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: set-config
@@ -556,6 +582,8 @@ spec:
           - name: member-timeout-seconds
           - name: allow-outage
           - name: dry-run
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -582,6 +610,10 @@ spec:
                   value: '{{inputs.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: set-config-gate-set-config-run-lock

@@ -6,8 +6,10 @@ that knows them. The annotation stays until they run again, so that a retry or t
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from concurrent.futures import wait
+from contextlib import contextmanager, nullcontext, suppress
 
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, refuses_statement, session
@@ -21,9 +23,13 @@ from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.report.text import join_names
 from steps.core.submission import submit
+from steps.core.threads import start_daemon
 
 _ANNOTATION = "tiphys.dev/enabled-events"
 _PRIMARY_SECONDS = 60.0
+_WATCH_SECONDS = 1.0
+_WATCH_END_SECONDS = 10.0
+"""Time to wait for the watching thread, which a frozen member can delay. A stopped step has only 30 s."""
 
 
 def recorded_events(cluster: Cluster) -> set[str]:
@@ -40,16 +46,18 @@ def enabling_advice(cluster: str, events: Sequence[Event]) -> Advice:
 def keeping_events(
     kube: Kube, cluster: str, *, must_succeed: bool = False, seconds: float = _PRIMARY_SECONDS
 ) -> Iterator[None]:
-    """Enable on the primary, after the block, the events that were enabled before it.
+    """Enable the events that were enabled before the block on each new primary, as soon as it takes writes.
 
     Args:
         must_succeed: Whether to raise an error if that fails after the block has succeeded. Otherwise it is logged.
         seconds: Time to wait for a primary after the block.
     """
+    has_events = False
     with _only_warning("The scheduled events could not be recorded"):
-        _record(kube, cluster)
+        has_events = _record(kube, cluster)
     try:
-        yield
+        with _following_primary(kube, cluster) if has_events else nullcontext():
+            yield
     except Temporary:
         raise  # A retry or the exit handler follows.
     except StepError:
@@ -100,17 +108,52 @@ def enable_events(kube: Kube, name: str, *, only_recorded: bool = True) -> list[
     return wanted
 
 
-def _record(kube: Kube, name: str) -> None:
+def _record(kube: Kube, name: str) -> bool:
+    """Add the running events to the annotation, and return whether it has any."""
     if (cluster := kube.find_cluster(name)) is None:
-        return
+        return False
     credentials = find_login(kube, cluster).credentials
     topology = read_topology(kube, name, credentials=credentials)
     if not topology.quorum:
-        return
+        return False
     earlier = recorded_events(cluster)
     versions = earlier | {event.version for event in read_group_events(topology, credentials).running}
     if versions != earlier:
         kube.annotate(CLUSTERS, name, {_ANNOTATION: " ".join(sorted(versions))})
+    return bool(versions)
+
+
+@contextmanager
+def _following_primary(kube: Kube, name: str) -> Iterator[None]:
+    """Enable the recorded events in a thread whenever the primary has changed, also through an election."""
+    has_ended = threading.Event()
+
+    def follow() -> None:
+        served = None
+        while not has_ended.wait(_WATCH_SECONDS):
+            with suppress(StepError):  # This is tried again, and the end of the run reports an error that remains.
+                cluster = kube.cluster(name)
+                credentials = find_login(kube, cluster).credentials
+                primary = read_topology(kube, name, credentials=credentials).primary
+                if primary not in (None, served) and not has_ended.is_set():
+                    _enable_recorded(kube, cluster, credentials)
+                    served = primary
+
+    following = start_daemon(follow)
+    try:
+        yield
+    finally:
+        has_ended.set()
+        wait([following], _WATCH_END_SECONDS)
+
+
+def _enable_recorded(kube: Kube, cluster: Cluster, credentials: Credentials) -> None:
+    found = _read(kube, cluster, credentials)
+    wanted = [event for event in found.stopped if event.version in recorded_events(cluster)]
+    if wanted and not _enable(found, wanted, credentials):
+        log("events-enabled", events=sorted(map(str, wanted)), primary=found.primary.pod)
+    # Enabling an event gives it a new version, and the primary may change again.
+    _record(kube, cluster.name)
 
 
 def _read(kube: Kube, cluster: Cluster, credentials: Credentials) -> GroupEvents:

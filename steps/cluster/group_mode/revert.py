@@ -26,6 +26,7 @@ def restore_single_primary(kube: Kube, cluster: Cluster, note: multi_primary.Mul
         Temporary: The group is unreachable or has no majority.
     """
     from steps.cluster.credentials import root_credentials
+    from steps.cluster.events.handover import keeping_events
     from steps.cluster.group_mode.switch import roles, to_single
     from steps.cluster.topology import read_topology
 
@@ -37,7 +38,8 @@ def restore_single_primary(kube: Kube, cluster: Cluster, note: multi_primary.Mul
             f"{name} cannot return to single-primary mode now: {topology.summary()}. The CronWorkflow reap will try "
             "again. Run check-cluster."
         )
-    topology = to_single(kube, name, credentials, note, "", SECONDS)
+    with keeping_events(kube, name):
+        topology = to_single(kube, name, credentials, note, "", SECONDS)
     log("mode-restored", cluster=name, group=roles(topology))
 
 

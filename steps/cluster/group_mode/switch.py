@@ -5,11 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.cluster._switching.action import GroupAction
+from steps.cluster._switching.candidates import unready_members, unready_refusals
+from steps.cluster._switching.pending import wait_for_group_action
+from steps.cluster._switching.rules import OPEN_TRANSACTIONS, SwitchRules
 from steps.cluster.client import Kube
 from steps.cluster.group_mode.plan import Mode, numbering
 from steps.cluster.group_mode.survey import inspect_group
 from steps.cluster.locks import multi_primary
+from steps.cluster.locks._history import HistoryStore
 from steps.cluster.operator.pending_work import registered_servers
 from steps.cluster.restarts.election import applier_queues, choose_primary, election_weights
 from steps.cluster.restarts.soundness import DIVERGENCE, promotion_refusals, unsound_members, without
@@ -25,9 +30,17 @@ SINGLE_SQL = "SELECT @@global.group_replication_single_primary_mode"
 NUMBERS = ("auto_increment_increment", "auto_increment_offset")
 DEFAULTS = (1, 1)
 
+_ENDING_NOTHING = SwitchRules(transaction_seconds=None, accepted=(OPEN_TRANSACTIONS,))
+"""The rules of the automatic switch back, which an idle transaction must not postpone."""
+
 
 def to_multi(
-    kube: Kube, cluster: str, credentials: Credentials, note: multi_primary.MultiPrimaryMode, seconds: float
+    kube: Kube,
+    cluster: str,
+    credentials: Credentials,
+    note: multi_primary.MultiPrimaryMode,
+    seconds: float,
+    rules: SwitchRules = _ENDING_NOTHING,
 ) -> multi_primary.MultiPrimaryMode:
     """Switch to multi-primary mode. Return `note`, updated with the previous auto-increment settings.
 
@@ -43,7 +56,7 @@ def to_multi(
     # Set the auto-increment variables first, because the switch overwrites them if they have their default values.
     _set_auto_increment(group.topology, credentials, numbers)
     if group.mode is not Mode.MULTI:
-        _switch_mode(_reachable_member(group.topology), credentials, TO_MULTI, (), seconds)
+        _promote_all(kube, group.topology, credentials, rules, seconds)
     _wait(kube, cluster, credentials, Mode.MULTI, "", seconds)
     note = replace(note, state=multi_primary.SETTLED)
     multi_primary.write(kube, cluster, note)
@@ -57,6 +70,7 @@ def to_single(
     note: multi_primary.MultiPrimaryMode | None,
     preferred: str,
     seconds: float,
+    rules: SwitchRules = _ENDING_NOTHING,
 ) -> Topology:
     """Switch to single-primary mode, restore the auto-increment settings, and remove the annotation.
 
@@ -73,12 +87,16 @@ def to_single(
         Temporary: No member is reachable.
         TimedOut: The majority did not confirm the mode in time.
     """
+    wait_for_group_action(kube, cluster)
     topology = read_topology(kube, cluster, credentials=credentials)
     if topology.primary is None or inspect_group(topology, credentials).mode is not Mode.SINGLE:
         sound = topology if preferred else without(topology, unsound_members(topology, credentials))
         # If no member is sound, a rollback must still end the mode, because every member accepts writes until then.
-        chosen = choose(sound if sound.online else topology, credentials, preferred or (note.primary if note else ""))
-        _switch_mode(chosen, credentials, TO_SINGLE, (chosen.id,), seconds)
+        eligible = sound if sound.online else topology
+        chosen = choose(eligible, credentials, preferred or (note.primary if note else ""))
+        if not preferred and eligible.online > 1 and _lag_refusals(chosen, topology, credentials):
+            chosen = choose(without(eligible, [chosen.pod]), credentials, "")
+        _demote_others(kube, topology, chosen, credentials, rules, seconds)
         topology = _wait(kube, cluster, credentials, Mode.SINGLE, chosen.pod, seconds)
     if note is not None:
         _restore_auto_increment(topology, credentials, note.numbers)
@@ -129,12 +147,55 @@ def _reachable_member(topology: Topology) -> Member:
     return min(online, key=lambda peer: (peer.role != "PRIMARY", peer.pod))
 
 
-def _switch_mode(member: Member, credentials: Credentials, sql: str, values: tuple[str, ...], seconds: float) -> None:
+def _promote_all(kube: Kube, topology: Topology, credentials: Credentials, rules: SwitchRules, seconds: float) -> None:
+    primary = _reachable_member(topology)
+    action = GroupAction(
+        caller=primary,
+        writers=[primary],
+        credentials=credentials,
+        rules=rules,
+        history=HistoryStore(kube, topology.cluster, rules.workflow),
+        timeout=seconds,
+        demotes=False,
+    )
+    action.run(
+        lambda: unready_refusals(unready_members(_others(topology, primary), primary, credentials)),
+        lambda connection: _switch_mode(connection, primary, TO_MULTI),
+    )
+
+
+def _demote_others(
+    kube: Kube, topology: Topology, chosen: Member, credentials: Credentials, rules: SwitchRules, seconds: float
+) -> None:
+    action = GroupAction(
+        caller=chosen,
+        writers=_others(topology, chosen),
+        credentials=credentials,
+        rules=rules,
+        history=HistoryStore(kube, topology.cluster, rules.workflow),
+        timeout=seconds,
+    )
+    action.run(
+        lambda: _lag_refusals(chosen, topology, credentials),
+        lambda connection: _switch_mode(connection, chosen, TO_SINGLE, chosen.id),
+    )
+
+
+def _others(topology: Topology, member: Member) -> list[Member]:
+    return [each for each in topology.members if each.state == "ONLINE" and each.address and each.id != member.id]
+
+
+def _lag_refusals(member: Member, topology: Topology, credentials: Credentials) -> list[str]:
+    """Return a refusal if a member does not keep up with each of the other primaries."""
+    for writer in _others(topology, member):
+        if unready := unready_members([member], writer, credentials):
+            return unready_refusals(unready)
+    return []
+
+
+def _switch_mode(connection: Connection, member: Member, sql: str, *values: str) -> None:
     log("mode-switch-started", asked=member.pod, sql=sql.removeprefix("SELECT "))
-    with session(
-        member.address, SERVER_PORT, credentials, what=f"member {member.pod}", read_timeout=seconds
-    ) as connection:
-        rows = query(connection, sql, values)
+    rows = query(connection, sql, values)
     log("mode-switched", said=str(rows[0][0]) if rows else "")
 
 

@@ -17,6 +17,7 @@ from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.kube.workflows import OVER
 from steps.cluster.client import Kube
 from steps.cluster.locks import journal, multi_primary
+from steps.cluster.locks._history import HISTORY_ANNOTATION
 from steps.cluster.locks.record import ANNOTATION, SEEN_PRIMARY, ClusterLock, from_values, held_message, read_annotation
 from steps.cluster.resource import Cluster
 from steps.core.errors import Refused, StepError
@@ -99,8 +100,9 @@ def release(kube: Kube, cluster: str, workflow: str) -> None:
         lock = None if resource is None else read_annotation(resource)
         if resource is None or lock is None or lock.workflow != workflow:
             return
+        restored = _annotation(lock.suspended) if lock.suspended else None
         # Make the patch conditional on the resourceVersion, in case a new run has acquired the lock in the meantime.
-        patch = {"metadata": {"annotations": {ANNOTATION: _annotation(lock.suspended) if lock.suspended else None}}}
+        patch = {"metadata": {"annotations": {ANNOTATION: restored, HISTORY_ANNOTATION: None}}}
         with suppress(NotFound):
             kube.patch_cluster(cluster, patch, resource_version=resource.resource_version)
 

@@ -15,8 +15,11 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound, TooManyRequests, Unreachable
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.cluster._switching.candidates import ranked_pods, unready_members
+from steps.cluster._switching.rules import DEFAULT_TRANSACTION_SECONDS, SwitchRules
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
+from steps.cluster.locks._history import HistoryStore
 from steps.cluster.restarts.election import DEFAULT_WEIGHT, applier_queues, election_weights, temporary_weights
 from steps.cluster.restarts.rejoin import why_not_rejoined
 from steps.cluster.restarts.restart_plan import (
@@ -25,7 +28,6 @@ from steps.cluster.restarts.restart_plan import (
     RestartOptions,
     ServerInstance,
     last_failure,
-    preferred_primary,
     reasons_not_to_stop,
     restart_order,
     server_instance,
@@ -55,8 +57,8 @@ EVICTION_SECONDS = 60.0
 A budget's status lags by only a few seconds, so a budget that blocks for longer is assumed to block permanently.
 """
 EVICTION_RETRY_SECONDS = 1.0
-TRANSACTION_SECONDS = 20
-"""Grace period for running transactions on the old primary before their connections are closed."""
+TRANSACTION_SECONDS = DEFAULT_TRANSACTION_SECONDS
+"""Default grace period for running transactions on the old primary before their connections are closed."""
 METHOD_SERVER_HINT = "set method=server to restart mysqld without evicting the pods"
 
 
@@ -109,7 +111,7 @@ def restart(
 ) -> None:
     """Restart the servers that `options` selects, one at a time. The primary is demoted and restarted last.
 
-    The caller must hold the cluster lock.
+    The caller must hold the cluster lock. Its state can have the rules for the sessions on the old primary.
 
     Args:
         workflow: Owner of the cluster lock.
@@ -162,7 +164,7 @@ class _RollingRestart:
             assert primary is not None  # `_wait_until_stable` returns only if the group has a primary.
             self._first_primary = self._first_primary or primary.pod
             if set(remaining) == {primary.pod} and snapshot.topology.secondaries and not self._group_elects:
-                self._switch(snapshot.topology, remaining)
+                self._switch(snapshot.topology, remaining, self._switch_rules(snapshot, remaining[primary.pod]))
                 continue
             if number == 0 and primary.pod in remaining:
                 # A rejoin ends a shift but not its damage, and on a busy cluster the evidence is soon too old to find.
@@ -240,7 +242,17 @@ class _RollingRestart:
         goal, deadline = f"{self._cluster}: {what}", now() + seconds
         return wait_until(self._kube, self._cluster, self._credentials, unmet_or_stopped, what=goal, deadline=deadline)
 
-    def _switch(self, topology: Topology, remaining: Collection[str]) -> None:
+    def _switch_rules(self, snapshot: ClusterSnapshot, primary: ServerInstance) -> SwitchRules:
+        lock = cluster_lock.read(snapshot.cluster)
+        assert lock is not None  # `_wait_until_stable` has checked that this run holds it.
+        return replace(
+            SwitchRules.of_lock(lock.previous_state),
+            wait_seconds=self._options.member_timeout(primary),
+            workflow=self._workflow,
+            stop_reason=self._stop_reason,
+        )
+
+    def _switch(self, topology: Topology, remaining: Collection[str], rules: SwitchRules) -> None:
         """Switch the primary to the best sound candidate among the members that were already restarted."""
         assert topology.primary is not None
         old_primary = topology.primary.pod
@@ -250,23 +262,24 @@ class _RollingRestart:
             raise Refused(f"Stopped before the restart of the primary {old_primary}: {'; '.join(reasons)}.")
         candidates = [member for pod, member in restarted.items() if pod not in self._unsound]
         queued = applier_queues(topology.primary, self._credentials)
-        new_primary = preferred_primary(candidates, election_weights(topology, self._credentials), queued)
-        self._on_progress(RestartEvent("switching", new_primary, old_primary))
+        best, *others = ranked_pods(candidates, election_weights(topology, self._credentials), queued)
+        self._on_progress(RestartEvent("switching", best, old_primary))
         started = time.monotonic()
         try:
-            move_primary(self._kube, self._cluster, new_primary, self._credentials, running_seconds=TRANSACTION_SECONDS)
+            chosen = move_primary(self._kube, self._cluster, best, self._credentials, rules=rules, alternatives=others)
         except StepError as error:
             if not any(refusal in str(error) for refusal in NEWER_PRIMARY_REFUSALS):
                 raise
             # MySQL refuses to promote a member that runs a newer version than the primary.
             # If MySQL refuses the switchover because of the version, restart the primary without a switchover.
             # The group elects a new primary as soon as the old one has shut down cleanly.
-            log("primary-switch-failed", pod=new_primary, was=old_primary, why=str(error))
+            log("primary-switch-failed", pod=best, was=old_primary, why=str(error))
             self._group_elects = True
-            if self._unsound:
-                self._election_weights = {**dict.fromkeys(self._unsound, 0), new_primary: DEFAULT_WEIGHT}
+            if avoided := self._unsound | unready_members(candidates, topology.primary, self._credentials):
+                elected = next((pod for pod in (best, *others) if pod not in avoided), best)
+                self._election_weights = {**dict.fromkeys(avoided, 0), elected: DEFAULT_WEIGHT}
             return
-        self._on_progress(RestartEvent("switched", new_primary, old_primary, seconds=time.monotonic() - started))
+        self._on_progress(RestartEvent("switched", chosen.pod, old_primary, seconds=time.monotonic() - started))
 
     def _restart_server(self, server: ServerInstance, topology: Topology, number: int, total: int) -> None:
         """Restart one server and wait until it has caught up."""
@@ -282,6 +295,11 @@ class _RollingRestart:
             self._wait(self._rejoin_condition(server), f"server {server.pod} has rejoined and caught up", timeout)
         except TimedOut as error:
             raise MemberNotRejoined(self._describe_not_rejoined(server, timeout), server.pod) from error
+        with HistoryStore(self._kube, self._cluster, self._workflow).updating() as history:
+            history.restarted.append(server.pod)
+            history.actions.append(f"restarted {server.pod}")
+            if not topology.secondaries:
+                history.add_pause(time.monotonic() - started, f"the only server, {server.pod}, was restarted")
         self._on_progress(
             RestartEvent(
                 kind="restarted",

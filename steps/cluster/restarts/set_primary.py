@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from collections.abc import Sequence
+
+from steps.clients.mysql.connection import Connection, Credentials, query
+from steps.cluster._switching.action import GroupAction
+from steps.cluster._switching.candidates import Candidates
+from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.client import Kube
+from steps.cluster.locks._history import HistoryStore
 from steps.cluster.migration.record import active_move
 from steps.cluster.migration.status import CHANNEL as MOVE_CHANNEL
 from steps.cluster.restores.recovery import remove_channel
-from steps.cluster.topology import read_topology
+from steps.cluster.topology import Member, read_topology
 from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
-from steps.core.polling import now, poll_until
+from steps.core.polling import now, poll
 
 
 def move_primary(
@@ -22,48 +28,74 @@ def move_primary(
     *,
     timeout: float = 60.0,
     running_seconds: int | None = None,
-) -> None:
-    """Make `pod` the primary, and wait until the majority confirms it.
+    rules: SwitchRules | None = None,
+    alternatives: Sequence[str] = (),
+) -> Member:
+    """Make `pod` the primary, wait until the majority confirms it, and return the new primary.
 
-    Writes pause for about half a second. Running transactions are allowed to finish.
+    Clients keep working while old transactions and table locks are awaited. They then pause for about half a second.
 
     Args:
         timeout: Seconds allowed for the switch.
         running_seconds: Additional seconds for running transactions before their connections are closed. With None,
-            no connections are closed, and the switch fails if the transactions take too long.
+            no connections are closed, and the switch is refused if the transactions take too long.
+        rules: Replaces `running_seconds`.
+        alternatives: Pods that may become the primary instead if `pod` does not keep up, best first.
 
     Raises:
-        Refused: `pod` is missing from the cluster metadata, or the operator has pending operations.
-        Temporary: The group has no primary, or `pod` is not an ONLINE member.
+        Refused: `pod` is missing from the cluster metadata, the operator has pending operations, no candidate keeps
+            up, or a session that may not be ended is in the way.
+        Temporary: The group has no primary, `pod` is not an ONLINE member, or MySQL is still switching.
         StepError: The majority did not confirm the switch in time.
     """
+    rules = rules or SwitchRules(transaction_seconds=running_seconds, wait_seconds=timeout)
     snapshot = read_settled_cluster(kube, cluster, credentials)
     topology = snapshot.topology
-    new_primary = topology.member_in_pod(pod)
-    if topology.primary is None or new_primary is None or new_primary.state != "ONLINE":
+    old_primary = topology.primary
+    requested = topology.member_in_pod(pod)
+    if old_primary is None or requested is None or requested.state != "ONLINE":
         raise Temporary(f"Cannot make {pod} the primary of {cluster} now: {topology.summary()}")
-    if topology.primary.id == new_primary.id:
-        return
+    if old_primary.id == requested.id:
+        return requested
     require_settled(snapshot, pod)
-    timeout += running_seconds or 0
-    started = now()
-    log("primary-switch-started", cluster=cluster, old=topology.primary.pod, new=pod)
-    with session(
-        topology.primary.address, SERVER_PORT, credentials, what=f"primary {topology.primary.pod}", read_timeout=timeout
-    ) as connection:
+    others = {each.pod: each for each in topology.secondaries if each.pod not in (pod, *snapshot.pending.unregistered)}
+    members = [requested, *(others[each] for each in alternatives if each in others)]
+    candidates = Candidates(members, old_primary, credentials)
+    limit = [] if rules.transaction_seconds is None else [rules.transaction_seconds]
+
+    def call(connection: Connection) -> None:
+        log("primary-switch-started", cluster=cluster, old=old_primary.pod, new=candidates.chosen.pod)
         if active_move(snapshot.cluster):
             remove_channel(connection, MOVE_CHANNEL)  # It would block the switch. migrate-in can create it again.
-        limit = [] if running_seconds is None else [running_seconds]
         function = "group_replication_set_as_primary(%s, %s)" if limit else "group_replication_set_as_primary(%s)"
-        query(connection, f"SELECT {function}", [new_primary.id, *limit])
-    for _ in poll_until(started + timeout, interval=0.2):
+        query(connection, f"SELECT {function}", [candidates.chosen.id, *limit])
+
+    started = now()
+    action = GroupAction(
+        caller=old_primary,
+        writers=[old_primary],
+        credentials=credentials,
+        rules=rules,
+        history=HistoryStore(kube, cluster, rules.workflow),
+        timeout=timeout + sum(limit),
+        blocks_clients=bool(limit),
+    )
+    action.run(candidates.prove, call)
+    _wait_for_majority(kube, cluster, credentials, candidates.chosen, timeout)
+    log("primary-switched", cluster=cluster, primary=candidates.chosen.pod, seconds=round(now() - started, 3))
+    with action.history.updating() as history:
+        history.actions.append(f"switched the primary from {old_primary.pod} to {candidates.chosen.pod}")
+    return candidates.chosen
+
+
+def _wait_for_majority(kube: Kube, cluster: str, credentials: Credentials, primary: Member, timeout: float) -> None:
+    for _ in poll(timeout, interval=0.2):
         topology = read_topology(kube, cluster, credentials=credentials)
-        if topology.primary is not None and topology.primary.id == new_primary.id:
-            log("primary-switched", cluster=cluster, primary=pod, seconds=round(now() - started, 3))
+        if topology.primary is not None and topology.primary.id == primary.id:
             return
     raise StepError(
-        f"group_replication_set_as_primary returned, but after {timeout:.0f} s the majority does not report {pod} as "
-        f"the primary of {cluster}: {topology.summary()}. Run check-cluster."
+        f"group_replication_set_as_primary returned, but after {timeout:.0f} s the majority does not report "
+        f"{primary.pod} as the primary of {cluster}: {topology.summary()}. Run check-cluster."
     )
 
 

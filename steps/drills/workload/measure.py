@@ -30,6 +30,7 @@ from steps.cluster.primary import primary_session
 from steps.core.errors import BadParameters, Refused, StepError, TimedOut
 from steps.core.log import log
 from steps.core.polling import poll
+from steps.drills.abort_limits import last_acknowledged
 from steps.drills.workload.app_endpoint import AppEndpoint, find_app_endpoint
 from steps.drills.workload.attempts import STEADY_LIMIT_SECONDS, Outcome, steady_since, unsteady
 from steps.drills.workload.clock import Clock, Heartbeat, short_switch_interval
@@ -208,6 +209,12 @@ class WorkloadMeasurement:
         """Record the start of a named action, so that its downtime is reported separately."""
         self._actions.append((name, self._clock()))
         yield
+
+    def seconds_without_write(self) -> float:
+        """Return the time since the last acknowledged write, or 0 if the clients have stopped."""
+        now = self._clock()
+        last = last_acknowledged(self._ledger.attempts("write"))
+        return max(0.0, now - last) if self._running and last is not None else 0.0
 
     def reach(self, server: str, limit: float) -> float:
         """Wait until the Router sends writes to a server, and return the elapsed seconds.

@@ -8,10 +8,12 @@ A run that needs approval ends its pod after the plan. The template shows the fo
 from __future__ import annotations
 
 import os
+import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from functools import cached_property
 from pkgutil import resolve_name
 from typing import Any, ClassVar, Generic, TypeVar, cast
@@ -19,12 +21,16 @@ from typing import Any, ClassVar, Generic, TypeVar, cast
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
+from steps.cluster._switching.pending import wait_for_group_action
+from steps.cluster._switching.review import review_switch
+from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.events.handover import keeping_events
 from steps.cluster.join_guard import guarding_joins
 from steps.cluster.join_guard_event import update_guard_events
 from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.locks._history import History, HistoryStore
 from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.migration.record import active_move, move_refusals
@@ -42,9 +48,10 @@ from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.outputs import reporting_unchanged
 from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
-from steps.core.runbook import Declaration
+from steps.core.runbook import Declaration, declarations
 from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 from steps.orchestration.auto_repair.permission import automatic_refusals, is_automatic
+from steps.orchestration.frame._result import complete_summary
 from steps.orchestration.rollback.custom import with_rollback_mark
 
 Options = TypeVar("Options", bound=TargetOptions)
@@ -78,6 +85,7 @@ class Plan(Generic[Found]):
         details: Lines that are shown after the plan.
         measures: False if the change cannot affect the test clients of a `MeasuredChange`.
         waits_for_move: False if the change cannot disturb a move from another server, although its runbook could.
+        switches: Whether the change switches the primary, so that the plan must name the sessions in its way.
     """
 
     actions: Sequence[str] = ()
@@ -94,6 +102,7 @@ class Plan(Generic[Found]):
     details: Sequence[str] = ()
     measures: bool = True
     waits_for_move: bool = True
+    switches: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -128,6 +137,8 @@ class Change(ABC, Generic[Options, Outputs, Found]):
     verified = False
     _failure = ""
     _adds_guard_events = True
+    _earlier_history = History()
+    _final_history: History | None = None
     held: HeldLock
 
     def __init__(self, options: Options) -> None:
@@ -203,6 +214,14 @@ class Change(ABC, Generic[Options, Outputs, Found]):
             return RepairPolicy.of(with_declared(self.kube, self.resource, strict=True))
         return None
 
+    def _switch_rules(self) -> SwitchRules | None:
+        """Return the rules that the run's parameters set for a switch, if the runbook has such parameters."""
+        return None
+
+    @property
+    def _history_store(self) -> HistoryStore:
+        return HistoryStore(self.kube, self.cluster, self.workflow)
+
     @property
     def _run_name(self) -> str:
         return self.workflow or os.environ.get("TIPHYS_WORKFLOW", "")
@@ -216,6 +235,7 @@ class Change(ABC, Generic[Options, Outputs, Found]):
     def run(self) -> Outputs:
         """Plan the change, and make it unless the run is dry, refused or waits for approval."""
         with reporting_unchanged(unless=self.may_have_changed):
+            self._load_earlier_attempts()
             plan = self._checked_plan()
             if plan.refusals:
                 outputs = self.outputs(self.describe_refusal(plan), plan.found) if self.dry_run else None
@@ -228,9 +248,29 @@ class Change(ABC, Generic[Options, Outputs, Found]):
             self._failure = str(error)
             if error.outputs is None and not isinstance(error, Temporary):
                 with suppress(StepError):  # The error is more important than outputs that cannot be read.
-                    error.outputs = self.outputs("", plan.found)
+                    error.outputs = self._outputs_with_history(plan)
             raise
-        return self.outputs("", plan.found)
+        return self._outputs_with_history(plan)
+
+    def _load_earlier_attempts(self) -> None:
+        """Read what earlier attempts did, and wait for a switch that one of them has left running."""
+        if not self.interrupted:
+            return
+        with self._history_store.updating() as history:
+            last_seen = history.updated or datetime.fromisoformat(self.interrupted.since).timestamp()
+            history.interruptions.append(max(0.0, time.time() - last_seen))
+        self._earlier_history = history
+        if self._switch_rules():
+            wait_for_group_action(self.kube, self.cluster, self.stop_reason)
+
+    def _outputs_with_history(self, plan: Plan[Found]) -> Outputs:
+        """Return the outputs of an attempt that has started the change, with the run's history in `summary`."""
+        outputs: Any = self.outputs("", plan.found)
+        has_summary = "summary" in getattr(outputs, "__dataclass_fields__", ()) and isinstance(outputs.summary, str)
+        if self._final_history and has_summary:
+            summary = complete_summary(outputs.summary, self._final_history, self._earlier_history.actions)
+            outputs = replace(outputs, summary=summary)
+        return cast(Outputs, outputs)
 
     def _reason_to_end(self, plan: Plan[Found]) -> str:
         """Return the summary of a run that ends after its plan, or an empty string if the change is to be made."""
@@ -296,6 +336,7 @@ class Change(ABC, Generic[Options, Outputs, Found]):
 
     def _checked_plan(self) -> Plan[Found]:
         """Return the runbook's plan, with the refusals that apply to every change."""
+        self._switch_rules()  # An invalid parameter must also fail a run that needs no switch.
         plan = self._own_plan()
         plan = replace(plan, refusals=[*plan.refusals, *self.automatic_refusals()])
         if self.interrupted:
@@ -316,7 +357,18 @@ class Change(ABC, Generic[Options, Outputs, Found]):
         if plan.waits_for_move and self._disturbs_move():
             reasons, advice = move_refusals(self.resource, changes_data="data" in self.declaration.changes)
             plan = replace(plan, refusals=[*plan.refusals, *reasons], advice=[*advice, *plan.advice])
+        if plan.switches and not plan.refusals:
+            plan = self._with_sessions(plan)
         return plan if plan.refusals else _with_warnings(plan, self._primary_state_warnings())
+
+    def _with_sessions(self, plan: Plan[Found]) -> Plan[Found]:
+        rules = self._switch_rules()
+        review = review_switch(self.snapshot.topology, self.credentials, rules or SwitchRules())
+        if not review.refusals:
+            return _with_warnings(plan, review.warnings)
+        is_built_in = self.declaration.name in declarations()
+        advice = review.advice(self.declaration.name, self.options) if rules and is_built_in else []
+        return replace(plan, refusals=list(review.refusals), advice=advice)
 
     def _primary_state_warnings(self) -> list[str]:
         is_repair = "data" in self.declaration.changes
@@ -354,7 +406,7 @@ class Change(ABC, Generic[Options, Outputs, Found]):
 
     def _change(self, plan: Plan[Found]) -> None:
         found = cast(Found, plan.found)
-        with self._locked(plan), ExitStack() as stack:
+        with self._locked(plan), self._collecting_history(), ExitStack() as stack:
             if self.declaration.joins_members:
                 stack.enter_context(guarding_joins(self.kube, self.cluster))
             if self.declaration.moves_primary:
@@ -375,6 +427,15 @@ class Change(ABC, Generic[Options, Outputs, Found]):
             if self.declaration.joins_members:
                 self._check_joined_members()
 
+    @contextmanager
+    def _collecting_history(self) -> Iterator[None]:
+        """Read the history at the end of the block, because the release of the lock removes it."""
+        try:
+            yield
+        finally:
+            if self.declaration.cluster_lock or self.declaration.moves_primary:
+                self._final_history = self._history_store.read()
+
     def _check_joined_members(self) -> None:
         if not self.declaration.cures:
             warn_of_unsound_members(self.kube, self.cluster)
@@ -389,6 +450,8 @@ class Change(ABC, Generic[Options, Outputs, Found]):
             return
         workflow, name = self.workflow, self.declaration.name
         state = with_rollback_mark(plan.state)
+        if rules := self._switch_rules():
+            state = {**state, **rules.lock_state()}
         with hold_lock(self.kube, self.cluster, workflow, name, state=state, expires_after=plan.seconds) as held:
             self.held = held
             yield

@@ -2,24 +2,35 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from steps.cluster._switching.rules import LONG_PAUSE_SECONDS
 from steps.cluster.primary import primary_session
 from steps.cluster.topology import read_topology
 from steps.core.errors import StepError, Temporary, VerdictFail
 from steps.core.report.text import counted
-from steps.drills.workload.measure import RESTART_INTERVAL_SECONDS, WorkloadMeasurement, endpoint_to_watch
+from steps.core.threads import start_daemon
+from steps.drills.workload.measure import (
+    RESTART_INTERVAL_SECONDS,
+    MeasuredImpact,
+    WorkloadMeasurement,
+    endpoint_to_watch,
+)
 from steps.drills.workload.verification import clear_unless_diverged
 from steps.orchestration.frame.change import Change, Found, Options, Outputs, Plan
-from steps.orchestration.measured import MeasuredRun
+from steps.orchestration.measured import ROUTERS, SWITCH, MeasuredRun
 
 if TYPE_CHECKING:
     from steps.drills.workload.app_endpoint import AppEndpoint
 
 NO_ROUTER = "no Router is ready, so downtime cannot be measured; check the Router pods, or set measure=false"
+
+_SAMPLE_SECONDS = 0.1
+_PHASE_NAMES = {SWITCH: "the switch of the primary", ROUTERS: "the replacement of the Routers", "start": "the change"}
 
 
 class MeasuredChange(Change[Options, Outputs, Found], MeasuredRun):
@@ -80,7 +91,7 @@ class MeasuredChange(Change[Options, Outputs, Found], MeasuredRun):
             stop_reason=self.stop_reason,
             interval=self.interval,
         )
-        with clients as self.writes:
+        with clients as self.writes, self._saving_downtime(clients):
             try:
                 yield
             except StepError as error:
@@ -89,6 +100,48 @@ class MeasuredChange(Change[Options, Outputs, Found], MeasuredRun):
                     with suppress(StepError):
                         self.measure()
                 raise
+
+    @contextmanager
+    def _saving_downtime(self, clients: WorkloadMeasurement) -> Iterator[None]:
+        """Keep the longest outage in the run's history while it grows, because the pod may be killed at any time."""
+        has_ended = threading.Event()
+
+        def sample() -> float:
+            longest = 0.0
+            next_save = 0.0
+            while not has_ended.wait(_SAMPLE_SECONDS):
+                longest = max(longest, clients.seconds_without_write())
+                if longest >= next_save:
+                    self._save_downtime(longest)
+                    next_save = 1.1 * longest + 0.5  # Each update of the InnoDBCluster also wakes the operator.
+            return longest
+
+        sampling = start_daemon(sample)
+        try:
+            yield
+        finally:
+            has_ended.set()
+            sampled = sampling.result()
+            if self.impact:
+                self._save_impact(self.impact)
+            else:
+                self._save_downtime(sampled)
+
+    def _save_downtime(self, seconds: float) -> None:
+        with self._history_store.updating() as history:
+            history.write_downtime = max(history.write_downtime or 0.0, seconds)
+
+    def _save_impact(self, impact: MeasuredImpact) -> None:
+        """Replace the samples of this attempt with its exact result."""
+        seconds = impact.write.longest
+        with self._history_store.updating() as history:
+            history.write_downtime = max(self._earlier_history.write_downtime or 0.0, seconds)
+            # A known cause takes less time than the outage, because the Routers must still follow.
+            is_explained = history.pause_seconds > seconds / 2
+            if seconds > LONG_PAUSE_SECONDS and not is_explained:
+                phase = max(impact.of, key=lambda name: impact.of[name].longest, default="start")
+                action = _PHASE_NAMES.get(phase, f"the restart of {phase}")
+                history.add_pause(seconds, f"no write passed through the Router during {action}")
 
     def conclude(self, found: Found) -> None:
         impact = self.measure()

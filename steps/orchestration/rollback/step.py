@@ -11,6 +11,7 @@ from steps.clients.kube.errors import Unreachable
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import Connection
 from steps.cluster import client
+from steps.cluster._switching.pending import wait_for_group_action
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.events.handover import keeping_events, resume_events
@@ -96,6 +97,8 @@ def _revert_changes(kube: Kube, name: str, lock: ClusterLock) -> None:
     runbook = lock_owner(lock.operation)
     # A corrupt journal entry has no cluster name.
     moves_primary = bool(name) and (runbook is None or runbook.moves_primary)
+    if moves_primary:
+        wait_for_group_action(kube, name)
     with (
         guarding_joins(kube, name) if runbook is None or runbook.joins_members else nullcontext(),
         keeping_events(kube, name) if moves_primary else nullcontext(),

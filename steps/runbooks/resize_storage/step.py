@@ -9,6 +9,8 @@ import click
 
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.cluster import options as shared
+from steps.cluster._switching import rules as switching
+from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.locks.queue import unfinished_rollback
 from steps.cluster.locks.record import SUSPENDED, ClusterLock
 from steps.cluster.operator.data_volumes import spec_with_size
@@ -59,6 +61,8 @@ class ResizeStorageOptions(shared.RunOptions):
     )
     allow_outage: bool = option_field(shared.allow_restart_outage)
     dry_run: bool = option_field(shared.dry_run)
+    transaction_seconds: int = option_field(switching.transaction_seconds)
+    accept: str | None = option_field(switching.accept)
 
 
 @dataclass(frozen=True)
@@ -85,6 +89,9 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs, _Found]):
     declaration = RUNBOOK
     polls_stop_reason = True
     growth: Growth | None = None
+
+    def _switch_rules(self) -> SwitchRules:
+        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)
 
     def plan(self) -> Plan[_Found]:
         size = plain_size(self.options.storage)

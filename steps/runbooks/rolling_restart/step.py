@@ -9,6 +9,8 @@ from datetime import UTC, datetime
 import click
 
 from steps.cluster import options as shared
+from steps.cluster._switching import rules as switching
+from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.restarts import restart_plan
 from steps.cluster.restarts.election import election_weights
 from steps.cluster.restarts.refusals import restart_refusals
@@ -53,6 +55,8 @@ class RollingRestartOptions(shared.RunOptions):
     app_verify_tls: bool = option_field(drill_options.app_verify_tls)
     allow_outage: bool = option_field(shared.allow_restart_outage)
     dry_run: bool = option_field(shared.dry_run)
+    transaction_seconds: int = option_field(switching.transaction_seconds)
+    accept: str | None = option_field(switching.accept)
 
 
 @dataclass(frozen=True)
@@ -84,6 +88,9 @@ class RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutputs
     declaration = RUNBOOK
     completed = "All servers were restarted"
     _already_stopped: Sequence[str] = ()
+
+    def _switch_rules(self) -> SwitchRules:
+        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)
 
     def plan(self) -> Plan[_Found]:
         options, now = self.options, datetime.now(UTC)
@@ -119,6 +126,7 @@ class RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutputs
             scope=restarts.scope(),
             state={"began": began, "method": options.method, "servers": original},
             seconds=600 + sum(restarts.seconds.values()),
+            switches=any(each.role == "PRIMARY" and each.pod in pending for each in self.snapshot.topology.members),
         )
 
     def apply(self, found: _Found) -> None:

@@ -14,6 +14,10 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import options as shared
+from steps.cluster._switching import rules as switching
+from steps.cluster._switching.candidates import ranked_pods, unready_members, unready_refusals
+from steps.cluster._switching.pending import pending_action
+from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.config import partial_revokes
 from steps.cluster.locks import cluster_lock
@@ -25,7 +29,7 @@ from steps.cluster.restarts.set_primary import move_primary
 from steps.cluster.restarts.soundness import unsound_members
 from steps.cluster.spec import gitops
 from steps.cluster.spec.innodbcluster import pod_name
-from steps.cluster.topology import Topology
+from steps.cluster.topology import Member, Topology
 from steps.cluster.waiting import ClusterSnapshot, read_cluster, read_settled_cluster, wait_until
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
@@ -74,6 +78,8 @@ class ScaleClusterOptions(TargetOptions):
     timeout_seconds: int = option_field(
         type=click.IntRange(10, 7200), default=900, help="Seconds to wait for each server that is added or removed."
     )
+    transaction_seconds: int | None = option_field(switching.optional_transaction_seconds)
+    accept: str | None = option_field(switching.accept)
 
 
 @dataclass(frozen=True)
@@ -85,6 +91,9 @@ class ScaleClusterOutputs:
     primary: str = parameter("Pod of the primary at the end of the run.", is_global=True)
     plan: str = parameter("The actions, separated by semicolons. A dry run adds refusals and warnings.", is_global=True)
     git_change: str = parameter(gitops.OUTPUT_HELP, is_global=True, default="")
+    summary: str = parameter(
+        "Ended sessions, long pauses and interruptions. Empty if there were none.", is_global=True, default=""
+    )
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -111,6 +120,9 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
             return []
         return [cluster_lock.locked_message(self.cluster, lock)]
 
+    def _switch_rules(self) -> SwitchRules:
+        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)
+
     def plan(self) -> Plan[_Found]:
         options = self.options
         servers, routers = options.servers, options.routers
@@ -133,6 +145,7 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
             scope=["switch the primary" if action.kind == "move-primary" else str(action) for action in actions],
             text=describe(scaling, dry_run=True).removeprefix(f"{DRY_RUN} "),
             seconds=600 + options.timeout_seconds * len(actions),
+            switches=any(action.kind == "move-primary" for action in actions),
         )
 
     def apply(self, found: _Found) -> None:
@@ -143,9 +156,14 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
                 if action.kind == "remove-server":
                     self._secure_data(action)
                     self._check_again(action)
+                if action.kind == "move-primary":
+                    self._move_primary(action.pod)
+                    continue
                 apply_action(self.kube, self.cluster, self.credentials, action, self.options.timeout_seconds)
+                with self._history_store.updating() as history:
+                    history.actions.append(str(action))
         except BaseException:
-            if not self.can_resume:
+            if not self.can_resume and not pending_action(self.kube, self.cluster):
                 cluster_lock.try_to_release(self.kube, self.cluster, self.workflow)
             raise
 
@@ -195,11 +213,31 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
         if "move-primary" in kinds:
             refusals += snapshot.cluster_set.switch_refusals(self.cluster)
             sound = [member.pod for member in snapshot.topology.secondaries if member.pod not in current.unsound]
+            refusals += self._successor_refusals(current)
         if kinds.intersection(MEMBER_ACTIONS):
             refusals += snapshot.pending.reasons()
         removed = [action.pod for action in actions if action.kind == "remove-server"]
         data = removal.check(snapshot, removed, self.credentials, self.options.delete_claims, sound)
         return [*refusals, *scaling.refusals, *data.refusals]
+
+    def _successors(self, current: CurrentSize) -> list[Member]:
+        """Return the sound secondaries that remain after the scaling."""
+        remaining = {pod_name(self.cluster, ordinal) for ordinal in range(self.options.servers or current.servers)}
+        return [each for each in current.topology.secondaries if each.pod in remaining - current.unsound.keys()]
+
+    def _successor_refusals(self, current: CurrentSize) -> list[str]:
+        assert current.topology.primary is not None
+        successors = self._successors(current)
+        unready = unready_members(successors, current.topology.primary, self.credentials)
+        return unready_refusals(unready) if len(unready) == len(successors) else []
+
+    def _move_primary(self, pod: str) -> None:
+        current = self._current_size(read_cluster(self.kube, self.cluster, self.credentials), self.options.servers)
+        others = ranked_pods(self._successors(current), current.weights, current.queued)
+        rules = self._switch_rules()
+        seconds = min(rules.wait_seconds, self.options.timeout_seconds)
+        rules = replace(rules, wait_seconds=seconds, workflow=self.workflow)
+        move_primary(self.kube, self.cluster, pod, self.credentials, rules=rules, alternatives=others)
 
     def _secure_data(self, action: Action) -> None:
         """Wait until the other members have applied the transactions of the server to remove, and record the result.
@@ -237,7 +275,7 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
         for new_action in new_plan.actions:
             # If a failover promoted the server that is about to be removed, switch the primary first.
             if new_action.kind == "move-primary":
-                move_primary(self.kube, self.cluster, new_action.pod, self.credentials)
+                self._move_primary(new_action.pod)
 
 
 @step(NAME, "change")

@@ -11,6 +11,8 @@ from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.cluster import options as shared
+from steps.cluster._switching import rules as switching
+from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.client import Kube
 from steps.cluster.config import stored as cluster_config
 from steps.cluster.health.read_servers import read_server
@@ -53,6 +55,8 @@ class SetConfigOptions(shared.RunOptions):
     member_timeout_seconds: int = option_field(shared.member_timeout_option("restart for a static setting"))
     allow_outage: bool = option_field(shared.allow_restart_outage)
     dry_run: bool = option_field(shared.dry_run)
+    transaction_seconds: int = option_field(switching.transaction_seconds)
+    accept: str | None = option_field(switching.accept)
 
 
 @dataclass(frozen=True)
@@ -91,6 +95,9 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
         text = self.options.settings or ""
         return parse(text) if text.strip() else None
 
+    def _switch_rules(self) -> SwitchRules:
+        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)
+
     def plan(self) -> frame.Plan[_Found]:
         requested = self.requested
         if self.interrupted:
@@ -119,6 +126,9 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
             state=saved.values(),
             seconds=lock_lifetime(len(plan.restarts)),
             waits_for_move=bool(plan.restarts),
+            switches=any(
+                each.role == "PRIMARY" and each.pod in plan.restarts for each in self.snapshot.topology.members
+            ),
         )
 
     def apply(self, found: _Found) -> None:
@@ -165,7 +175,7 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
     def outputs(self, summary: str, found: _Found | None) -> SetConfigOutputs:
         found = found or _Found()
         survey = found.survey or self._resumed_survey
-        restarted = ",".join(self.restarted)
+        restarted = ",".join(dict.fromkeys([*self._earlier_history.restarted, *self.restarted]))
         names = survey.plan.changed_names if survey else []
         has_failed = not (summary or self.verified)
         if survey is None or found.saved is None or has_failed:

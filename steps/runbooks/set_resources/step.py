@@ -11,6 +11,8 @@ import click
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.quantities import amount
 from steps.cluster import options as shared
+from steps.cluster._switching import rules as switching
+from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.locks.queue import unfinished_rollback
 from steps.cluster.locks.record import SUSPENDED, ClusterLock
 from steps.cluster.login import find_login
@@ -82,6 +84,8 @@ class SetResourcesOptions(shared.RunOptions):
         help="Confirm that you have paused the Argo CD or Flux sync until Git has the new memory limit. This is "
         "required to grow the buffer pool if either tool manages the cluster.",
     )
+    transaction_seconds: int = option_field(switching.transaction_seconds)
+    accept: str | None = option_field(switching.accept)
 
 
 @dataclass(frozen=True)
@@ -113,6 +117,9 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fou
     def restart_options(self) -> RestartOptions:
         options = self.options
         return RestartOptions(member_seconds=options.member_timeout_seconds, allow_outage=options.allow_outage)
+
+    def _switch_rules(self) -> SwitchRules:
+        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)
 
     def plan(self) -> Plan[_Found]:
         options = self.options
@@ -164,6 +171,7 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fou
                 SUSPENDED: suspended and suspended.stored(),
             },
             seconds=RUNBOOK.rollback_seconds * self.resource.server_count,
+            switches=change.restarts and not change.is_rescue,
         )
 
     def lock_refusals(self, found: _Found | None = None) -> list[str]:

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from steps.cluster import client
+from steps.cluster._switching.pending import wait_for_group_action
 from steps.cluster.client import Kube
+from steps.cluster.events.handover import resume_events
 from steps.cluster.group_mode.revert import restore_single_primary
 from steps.cluster.locks import multi_primary
+from steps.cluster.locks._history import HistoryStore
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.options import workflow as workflow_option
 from steps.core.declare import step, target_options
@@ -23,6 +26,12 @@ def topology_undo(namespace: str, cluster: str, workflow: str) -> None:
 def switch_back(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     """End the multi-primary mode that the owner of `lock` has started, unless that mode is meant to last."""
     resource = kube.find_cluster(cluster)
+    history = HistoryStore(kube, cluster, lock.workflow)
+    was_interrupted = resource is not None and bool(history.read().actions)
+    if was_interrupted:
+        wait_for_group_action(kube, cluster)
+        resume_events(kube, cluster)
+        history.remove()
     record = None if resource is None else multi_primary.read(resource)
     if resource is None or record is None or record.workflow != lock.workflow:
         log("undo-skipped", why="this run has not put the cluster into multi-primary mode")

@@ -14,6 +14,10 @@ import click
 
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.cluster import options as shared
+from steps.cluster._switching import rules as switching
+from steps.cluster._switching.candidates import unready_members, unready_refusals
+from steps.cluster._switching.pending import wait_for_group_action
+from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.group_mode.plan import ACCEPTABLE, Finding, GroupInventory, Mode, findings, numbering, unaccepted
 from steps.cluster.group_mode.survey import inspect_group
 from steps.cluster.group_mode.switch import divergence_refusals, roles, to_multi, to_single
@@ -58,13 +62,16 @@ class SetTopologyOptions(shared.RunOptions):
         "was stopped. If empty, the mode lasts until you run set-topology with mode=single-primary. In multi-primary "
         "mode, Oracle's operator cannot rejoin failed members.",
     )
-    accept: str | None = option_field(shared.findings_option(ACCEPT, [*ACCEPTABLE, DIVERGENCE]))
+    accept: str | None = option_field(
+        shared.findings_option(ACCEPT, [*ACCEPTABLE, DIVERGENCE, *switching.SESSION_LOSSES])
+    )
     timeout_seconds: int = option_field(
         type=click.IntRange(5, 3600),
         default=120,
         help="Timeout for the switch in seconds. The Routers then get the same time to accept writes in the new mode.",
     )
     dry_run: bool = option_field(shared.dry_run)
+    transaction_seconds: int | None = option_field(switching.optional_transaction_seconds)
 
 
 @dataclass(frozen=True)
@@ -113,6 +120,9 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
         lock = cluster_lock.read_annotation(self.resource)
         return [cluster_lock.locked_message(self.cluster, lock)] if lock else []
 
+    def _switch_rules(self) -> SwitchRules:
+        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept, [*ACCEPTABLE, DIVERGENCE])
+
     def plan(self) -> Plan[_Found]:
         options, primary = self.options, self.options.primary
         target = Mode(options.mode)
@@ -131,6 +141,8 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
         waiting = [f"{name_of(pod)} {problem}" for pod in self.snapshot.servers if (problem := why_not_ready(pod))]
         group = replace(inspect_group(topology, self.credentials), waiting=waiting)
         obstacles = [] if group.mode is target else findings(group, target)
+        if options.transaction_seconds:
+            obstacles = [each for each in obstacles if each.name != switching.OPEN_TRANSACTIONS]
         found = _Found(
             target=target, lifetime_seconds=lifetime_seconds, topology=topology, group=group, obstacles=obstacles
         )
@@ -149,15 +161,20 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
             refusals += divergence_refusals(
                 options.namespace, topology, self.credentials, target, primary or "", needed
             )
+        if topology.primary and not refusals:
+            refusals += unready_refusals(unready_members(topology.secondaries, topology.primary, self.credentials))
         losses = [f"accept {name}" for name in needed if name not in TRANSIENT_FINDINGS]
         scope = [f"switch to {target.value} mode", *losses]
-        return Plan(found=found, refusals=refusals, scope=scope, text=self._describe_switch(found))
+        return Plan(found=found, refusals=refusals, scope=scope, text=self._describe_switch(found), switches=True)
 
     def apply(self, found: _Found) -> None:
         options, seconds = self.options, self.options.timeout_seconds
+        rules = replace(self._switch_rules(), wait_seconds=seconds, workflow=self.workflow)
         earlier = multi_primary.read(self.resource) or multi_primary.MultiPrimaryMode("", "", "")
+        with self._history_store.updating() as history:
+            history.actions = [f"started the switch to {found.target.value} mode"]
         if found.target is Mode.SINGLE:
-            to_single(self.kube, self.cluster, self.credentials, earlier, options.primary or "", seconds)
+            to_single(self.kube, self.cluster, self.credentials, earlier, options.primary or "", seconds, rules)
         else:
             record = multi_primary.MultiPrimaryMode(
                 workflow=self.workflow,
@@ -169,7 +186,7 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
             )
             multi_primary.write(self.kube, self.cluster, record)
             self.record = record
-            to_multi(self.kube, self.cluster, self.credentials, record, seconds)
+            to_multi(self.kube, self.cluster, self.credentials, record, seconds, rules)
         self.mode = found.target
 
     def verify(self, found: _Found) -> None:
@@ -217,14 +234,24 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
         items += [f"accepted: {finding}" for finding in found.obstacles]
         return "\n".join([f"This would switch {self.cluster} to {found.target.value} mode:", *numbered(items)])
 
+    def _load_earlier_attempts(self) -> None:
+        self._earlier_history = self._history_store.read()
+        if self.may_have_changed() and not self.dry_run:
+            wait_for_group_action(self.kube, self.cluster)
+
+    def _outputs_with_history(self, plan: Plan[_Found]) -> SetTopologyOutputs:
+        self._history_store.remove()
+        return super()._outputs_with_history(plan)
+
     def may_have_changed(self) -> bool:
-        """Return whether an earlier attempt may have written the multi-primary annotation."""
+        """Return whether an earlier attempt may have written the multi-primary annotation or started a switch."""
         try:
             resource = self.kube.find_cluster(self.cluster)
         except StepError:
             return True
         record = multi_primary.read(resource) if resource else None
-        return record is not None and record.workflow == self.workflow
+        is_own_record = record is not None and record.workflow == self.workflow
+        return is_own_record or bool(self._earlier_history.actions)
 
     def after_failure(self, failure: str) -> str:
         """Roll back an incomplete switch to multi-primary mode, and return the failure together with the result."""
@@ -256,7 +283,7 @@ def _warnings(lifetime: str | None) -> list[str]:
 
 def parse_accepted(accept: str | None) -> list[str]:
     """Parse the `accept` parameter into finding names. Raise BadParameters if one cannot be accepted."""
-    return shared.accepted_findings(accept, [*ACCEPTABLE, DIVERGENCE])
+    return shared.accepted_findings(accept, [*ACCEPTABLE, DIVERGENCE, *switching.SESSION_LOSSES])
 
 
 def parse_lifetime(lifetime: str) -> int:

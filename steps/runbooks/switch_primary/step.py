@@ -3,28 +3,30 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 
 import click
 
 from steps.clients.kube.errors import Forbidden
-from steps.clients.kube.pods import is_ready, name_of, why_not_ready
-from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials
+from steps.clients.kube.pods import name_of, why_not_ready
+from steps.clients.mysql.connection import Credentials
 from steps.cluster import options as shared
+from steps.cluster._switching import rules as switching
+from steps.cluster._switching.candidates import ranked_pods, unready_members, unready_refusals
+from steps.cluster._switching.routers import wait_for_routers
+from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.client import Kube
-from steps.cluster.health.read_facts import read_route
 from steps.cluster.restarts.election import applier_queues, election_weights
 from steps.cluster.restarts.set_primary import move_primary, require_settled
 from steps.cluster.restarts.soundness import DIVERGENCE, switch_refusals, unsound_members
 from steps.cluster.topology import Member, read_topology
 from steps.cluster.waiting import ClusterSnapshot
 from steps.core.declare import option_field, parameter, step
-from steps.core.errors import BadParameters, Refused, StepError, TimedOut
+from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME, Text
-from steps.core.polling import poll
 from steps.core.report.text import counted
 from steps.drills import options as drill_options
 from steps.drills.workload.measure import INTERVAL_SECONDS
@@ -37,9 +39,6 @@ from steps.runbooks.switch_primary.runbook import RUNBOOK
 
 NAME = RUNBOOK.name
 NODE_NAME = Text("a node name", "a-z0-9.-", 253, first="a-z0-9", last="a-z0-9", example="worker-2")
-LOOK_SECONDS = 0.1
-ROUTER_SECONDS = 2.0
-"""Timeout for asking one Router which server it routes writes to."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -58,11 +57,7 @@ class SwitchPrimaryOptions(shared.RunOptions):
     )
     app_url: str | None = option_field(drill_options.app_url)
     app_verify_tls: bool = option_field(drill_options.app_verify_tls)
-    transaction_seconds: int = option_field(
-        type=click.IntRange(1, 3600),
-        default=20,
-        help="Seconds to wait for open transactions on the old primary before their connections are closed.",
-    )
+    transaction_seconds: int = option_field(switching.transaction_seconds)
     timeout_seconds: int = option_field(
         type=click.IntRange(5, 3600),
         default=60,
@@ -73,8 +68,9 @@ class SwitchPrimaryOptions(shared.RunOptions):
     accept: str | None = option_field(
         type=shared.finding_names(DIVERGENCE),
         default=None,
-        help="Loss to accept. divergence: promote the member named in to although its transactions differ from the "
-        "primary's. Clients then no longer see the rows that it lacks. Cannot be set through a webhook.",
+        help="Losses to accept, separated by commas. divergence: promote the member named in to although its "
+        "transactions differ from the primary's. Clients then no longer see the rows that it lacks. "
+        f"{switching.LOSSES_HELP} Cannot be set through a webhook.",
     )
     off_node: str | None = option_field(
         type=NODE_NAME,
@@ -101,6 +97,7 @@ class _Found:
     old_primary: str
     new_primary: str = ""
     choice: Choice | None = None
+    alternatives: Sequence[str] = ()
 
 
 class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _Found]):
@@ -109,10 +106,14 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _
     completed = "The primary was switched"
     started = 0.0
     confirmation = "the switch did not complete"
+    _promoted: Member | None = None
+
+    def _switch_rules(self) -> SwitchRules:
+        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept, [DIVERGENCE])
 
     def plan(self) -> Plan[_Found]:
         options = self.options
-        accepted = shared.accepted_findings(options.accept, [DIVERGENCE])
+        accepted = DIVERGENCE in self._switch_rules().accepted
         if accepted and not options.to:
             raise BadParameters(
                 f"accept={DIVERGENCE} applies only to a member that you name. Set to=POD, or omit accept."
@@ -133,16 +134,25 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _
             return Plan(found=found, refusals=[reason])
         if (refusals := group_refusals(topology)) or self.lock_refusals():
             return Plan(found=found, refusals=refusals)
+        assert topology.primary is not None
         target = saved.get("to") or options.to
+        if not options.to and topology.primary.pod not in (old_primary, *on_node):
+            target = topology.primary.pod  # The interrupted attempt may have promoted an alternative.
         contenders = [member.pod for member in topology.secondaries if target in (None, member.pod)]
         unsound = unsound_members(topology, self.credentials) if contenders else {}
         if not accepted and (refusals := switch_refusals(options.namespace, self.cluster, contenders, unsound)):
             return Plan(found=found, refusals=refusals)
 
-        avoided = dict.fromkeys(on_node, f"is on node {options.off_node} too") | unsound
-        choice = choose(topology, candidates(self.kube, self.snapshot, self.credentials, avoided), target)
+        members = [member for member in topology.secondaries if member.pod in contenders]
+        unready = unready_members(members, topology.primary, self.credentials)
+        if contenders and len(unready) == len(contenders):
+            return Plan(found=found, refusals=unready_refusals(unready))
+
+        avoided = dict.fromkeys(on_node, f"is on node {options.off_node} too") | unready | unsound
+        compared = candidates(self.kube, self.snapshot, self.credentials, avoided)
+        choice = choose(topology, compared, target)
         new = choice.new.pod
-        found = replace(found, new_primary=new, choice=choice)
+        found = replace(found, new_primary=new, choice=choice, alternatives=[] if target else _eligible_pods(compared))
         log("plan-made", cluster=self.cluster, old=choice.old.pod, new=new, why=choice.why, seen=choice.comparison)
         if not choice.is_needed:
             return Plan(found=found, nothing_to_do=f"{self.cluster}: {choice.why}; nothing was changed", measures=False)
@@ -158,7 +168,8 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _
             warnings=[*choice.warnings, *warnings],
             scope=scope,
             state={"from": old_primary, "to": new},
-            seconds=600 + 2 * options.timeout_seconds + options.transaction_seconds,
+            seconds=600 + 3 * options.timeout_seconds + 2 * options.transaction_seconds,
+            switches=True,
         )
 
     def _pods_on_node(self) -> tuple[list[str], list[str]]:
@@ -177,29 +188,38 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _
 
     def apply(self, found: _Found) -> None:
         self.started = time.monotonic()
+        seconds = self.options.timeout_seconds
+        rules = replace(
+            self._switch_rules(), wait_seconds=seconds, workflow=self.workflow, stop_reason=self.stop_reason
+        )
         with self.writes.during(SWITCH) if self.writes else nullcontext():
-            move_primary(
+            self._promoted = move_primary(
                 self.kube,
                 self.cluster,
                 found.new_primary,
                 self.credentials,
-                timeout=self.options.timeout_seconds,
-                running_seconds=self.options.transaction_seconds,
+                timeout=seconds,
+                rules=rules,
+                alternatives=found.alternatives,
             )
 
     def verify(self, found: _Found) -> None:
         assert found.choice is not None
         switch_seconds = time.monotonic() - self.started
-        routers = self._wait_for_routers(found.choice.new)
+        new = self._promoted or found.choice.new
+        routers = wait_for_routers(self.kube, self.cluster, self.credentials, new, self.options.timeout_seconds)
         if self.writes:
-            self.writes.reach(found.choice.new.id, self.options.timeout_seconds)
+            self.writes.reach(new.id, self.options.timeout_seconds)
         router_seconds = time.monotonic() - self.started
         topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
-        if topology.primary is None or topology.primary.id != found.choice.new.id:
+        if topology.primary is None or topology.primary.id != new.id:
             raise StepError(
-                f"{found.new_primary} became the primary of {self.cluster}, but a failover followed the switch: "
+                f"{new.pod} became the primary of {self.cluster}, but a failover followed the switch: "
                 f"{topology.summary()}. Check that member's log, and run check-cluster."
             )
+        if not found.choice.is_needed:
+            self.confirmation = f"an earlier attempt started the switch, and {describe_routers(routers)}"
+            return
         self.confirmation = (
             f"confirmed by the majority after {switch_seconds:.1f} s, {describe_routers(routers)} after "
             f"{router_seconds:.1f} s"
@@ -222,27 +242,14 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _
 
     def _summary(self, found: _Found) -> str:
         assert found.choice is not None
-        heading = f"{self.cluster}: primary {found.old_primary} -> {found.new_primary}"
-        results = [self.confirmation, *(self.impact_lines() or ["nothing was measured"])]
+        new = self._promoted.pod if self._promoted else found.new_primary
+        heading = f"{self.cluster}: primary {found.old_primary} -> {new}"
+        results = [self.confirmation, *self.impact_lines()]
+        if self.impact is None and self._earlier_history.write_downtime is None:
+            results.append("nothing was measured")
+        if new != found.new_primary:
+            results.append(f"{found.new_primary} was planned, but it fell behind before the switch")
         return "\n".join([heading, *(f"  {line}" for line in results), *_reasons(found.choice)])
-
-    def _wait_for_routers(self, new_primary: Member) -> int:
-        """Wait until every ready Router sends writes to the new primary. Return the number of ready Routers."""
-        seconds = self.options.timeout_seconds
-        for _ in poll(seconds, interval=LOOK_SECONDS):
-            lagging = []
-            ready = [pod for pod in self.kube.routers(self.cluster) if is_ready(pod)]
-            for pod in ready:
-                answer = read_route(pod["status"]["podIP"], ROUTER_RW_PORT, self.credentials, ROUTER_SECONDS)
-                if answer.server != new_primary.id:
-                    lagging.append(f"{name_of(pod)} {answer.error or f'routes to server {answer.server}'}")
-            if not lagging:
-                return len(ready)
-        raise TimedOut(
-            f"{new_primary.pod} is the primary of {self.cluster} (server {new_primary.id}), but after {seconds} s not "
-            f"every Router sends writes to it: {'; '.join(lagging)}. Check the log of each listed Router "
-            "(kubectl logs), or delete its pod so that a new Router reads the current topology."
-        )
 
 
 @step(NAME, "change")
@@ -286,6 +293,12 @@ def candidates(
         queue = queued.get(member.id, 0)
         result.append(Candidate(member, weight, queue, node, tuple(obstacles), is_unneeded(kube, node)))
     return result
+
+
+def _eligible_pods(compared: Sequence[Candidate]) -> list[str]:
+    eligible = [each for each in compared if not each.obstacles]
+    weights = {each.pod: each.weight for each in eligible if each.weight is not None}
+    return ranked_pods([each.member for each in eligible], weights, {each.member.id: each.queue for each in eligible})
 
 
 def _reasons(choice: Choice) -> list[str]:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from steps.backups.physical.seeding.requirements import version_problems
 from steps.clients.mysql.connection import Credentials
+from steps.cluster._switching.rules import SESSION_LOSSES
 from steps.cluster.client import Kube
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.operator import version as operator_version
@@ -66,7 +67,7 @@ def parse_request(
     target = parse(version)
     if target is None or str(target) != version:
         raise BadParameters(f"version: {version!r} is not a version. Use three numbers, such as 9.7.4.")
-    names = tuple(accepted_findings(accept, ACCEPTABLE))
+    names = tuple(accepted_findings(accept, [*ACCEPTABLE, *SESSION_LOSSES]))
     return UpgradeRequest(
         version=target,
         backup_max_age=parse_age(backup_max_age),

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import click
@@ -16,6 +16,9 @@ from steps.backups.status.backups import catalog_or_error
 from steps.clients.kube.pods import name_of
 from steps.cluster import client
 from steps.cluster import options as shared
+from steps.cluster._switching import rules as switching
+from steps.cluster._switching.review import SwitchReview, review_switch
+from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.hold import interrupted_run
@@ -75,7 +78,7 @@ make_option = option(
     default=False,
     help="Create a backup first if none is recent enough. Without this option, such an upgrade is refused.",
 )
-accept_option = shared.findings_option(ACCEPT, ACCEPTABLE)
+accept_option = shared.findings_option(ACCEPT, [*ACCEPTABLE, *switching.SESSION_LOSSES])
 measure_option = option(
     "--measure",
     type=click.BOOL,
@@ -102,6 +105,7 @@ class CheckUpgradeOptions(shared.RunOptions):
     allow_outage: bool = option_field(shared.allow_restart_outage)
     dry_run: bool = option_field(shared.dry_run)
     sync_paused: bool = option_field(sync_option)
+    transaction_seconds: int = option_field(switching.transaction_seconds)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -113,6 +117,7 @@ class UpgradeClusterOptions(shared.RunOptions):
     member_timeout_seconds: int = option_field(shared.member_timeout_option())
     allow_outage: bool = option_field(shared.allow_restart_outage)
     sync_paused: bool = option_field(sync_option)
+    transaction_seconds: int = option_field(switching.transaction_seconds)
 
 
 @dataclass(frozen=True)
@@ -147,7 +152,11 @@ def check_upgrade(options: CheckUpgradeOptions) -> CheckUpgradeOutputs:
     resource = kube.cluster(options.cluster)
     if is_resumed(resource, options.workflow):
         return CheckUpgradeOutputs(False, True, "resuming an interrupted run")
-    plan, _ = _preflight(kube, resource, request, options.workflow)
+    plan, snapshot = _preflight(kube, resource, request, options.workflow)
+    review = SwitchReview(SwitchRules.parse(options.transaction_seconds, options.accept, ACCEPTABLE))
+    if plan.primary in plan.order and not plan.refusals:
+        review = review_switch(snapshot.topology, root_credentials(kube, resource), review.rules)
+        plan = replace(plan, refusals=tuple(review.refusals), warnings=(*plan.warnings, *review.warnings))
     shared.log_obstacles(plan.findings, request.accepted)
     summary = plan.describe(dry_run=options.dry_run)
     if plan.is_done:
@@ -157,9 +166,8 @@ def check_upgrade(options: CheckUpgradeOptions) -> CheckUpgradeOutputs:
         # A real upgrade asks for the update in Git later, because Git must not change if the backup fails.
         change = "" if plan.path.refused else git_change(resource, str(request.version))
         if plan.refusals:
-            raise Refused.because(
-                plan.refusals, CheckUpgradeOutputs(False, False, summary, change), _acceptance(plan, resource, options)
-            )
+            advice = review.advice(NAME, options) or _acceptance(plan, resource, options)
+            raise Refused.because(plan.refusals, CheckUpgradeOutputs(False, False, summary, change), advice)
         return CheckUpgradeOutputs(plan.make_backup, False, summary, change)
     if protection.asks_for_approval(options.namespace, options.cluster):
         terms = wrapped(approved_plan.request(plan.scope()), indent=0)
@@ -196,6 +204,9 @@ class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs
     declaration = RUNBOOK
     completed = "All members now run the new version"
     upgrade: RollingUpgrade | None = None
+
+    def _switch_rules(self) -> SwitchRules:
+        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept, ACCEPTABLE)
 
     def plan(self) -> frame.Plan[_Found]:
         request = _request(self.kube, self.options, make_backup=False)
@@ -266,7 +277,7 @@ class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs
         return UpgradeClusterOutputs(
             old_version=old,
             version=",".join(versions),
-            upgraded=",".join(self.done_now),
+            upgraded=",".join([*self._earlier_history.restarted, *self.done_now]),
             new_primary=self.current_primary(),
             summary=summary or self.summary_after(lines),
             git_change=git_change(self.resource, target) if needs_git_change else "",

@@ -64,6 +64,12 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: transaction-seconds
+        description: Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.
+        value: "20"
+      - name: accept
+        description: 'Losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: rolling-restart-gate
@@ -157,6 +163,8 @@ spec:
           - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
           - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
+          - "--accept={{inputs.parameters.accept}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -216,6 +224,8 @@ spec:
           - name: app-verify-tls
           - name: allow-outage
           - name: dry-run
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
             value: "false"
       outputs:
@@ -534,6 +544,10 @@ spec:
                   value: '{{workflow.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
             template: rolling-restart-gate-rolling-restart-run
@@ -564,6 +578,8 @@ spec:
           - name: app-verify-tls
           - name: allow-outage
           - name: dry-run
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -600,6 +616,10 @@ spec:
                   value: '{{inputs.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: rolling-restart-gate-rolling-restart-run-slot
@@ -618,6 +638,8 @@ spec:
           - name: app-verify-tls
           - name: allow-outage
           - name: dry-run
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -652,6 +674,10 @@ spec:
                   value: '{{inputs.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: rolling-restart
@@ -670,6 +696,8 @@ spec:
           - name: app-verify-tls
           - name: allow-outage
           - name: dry-run
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -704,6 +732,10 @@ spec:
                   value: '{{inputs.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: rolling-restart-gate-rolling-restart-run-lock

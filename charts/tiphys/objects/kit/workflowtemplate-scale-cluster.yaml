@@ -48,6 +48,12 @@ spec:
       - name: timeout-seconds
         description: Seconds to wait for each server that is added or removed.
         value: "900"
+      - name: transaction-seconds
+        description: 'Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile. If empty, no session is ended: the run waits, and is then refused.'
+        value: ''
+      - name: accept
+        description: 'Losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: scale-cluster-gate
@@ -109,6 +115,8 @@ spec:
           - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
+          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
+          - "--accept={{inputs.parameters.accept}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -166,6 +174,8 @@ spec:
           - name: allow-outage
           - name: dry-run
           - name: timeout-seconds
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
             value: "false"
       outputs:
@@ -212,6 +222,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: summary
+            description: Ended sessions, long pauses and interruptions. Empty if there were none.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -474,6 +490,10 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: timeout-seconds
                   value: '{{workflow.parameters.timeout-seconds}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
             template: scale-cluster-gate-scale-cluster-run
@@ -502,6 +522,8 @@ spec:
           - name: allow-outage
           - name: dry-run
           - name: timeout-seconds
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -534,6 +556,10 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: scale-cluster-gate-scale-cluster-run-slot
@@ -550,6 +576,8 @@ spec:
           - name: allow-outage
           - name: dry-run
           - name: timeout-seconds
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -580,6 +608,10 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: scale-cluster
@@ -596,6 +628,8 @@ spec:
           - name: allow-outage
           - name: dry-run
           - name: timeout-seconds
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -626,6 +660,10 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: scale-cluster-gate-scale-cluster-run-lock

@@ -43,6 +43,12 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: transaction-seconds
+        description: Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.
+        value: "20"
+      - name: accept
+        description: 'Losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: set-config-gate
@@ -102,6 +108,8 @@ spec:
           - "--member-timeout-seconds={{inputs.parameters.member-timeout-seconds}}"
           - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
+          - "--accept={{inputs.parameters.accept}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -157,6 +165,8 @@ spec:
           - name: member-timeout-seconds
           - name: allow-outage
           - name: dry-run
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
             value: "false"
       outputs:
@@ -449,6 +459,10 @@ spec:
                   value: '{{workflow.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
             template: set-config-gate-set-config-run
@@ -475,6 +489,8 @@ spec:
           - name: member-timeout-seconds
           - name: allow-outage
           - name: dry-run
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -503,6 +519,10 @@ spec:
                   value: '{{inputs.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: set-config-gate-set-config-run-slot
@@ -517,6 +537,8 @@ spec:
           - name: member-timeout-seconds
           - name: allow-outage
           - name: dry-run
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -543,6 +565,10 @@ spec:
                   value: '{{inputs.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: set-config
@@ -557,6 +583,8 @@ spec:
           - name: member-timeout-seconds
           - name: allow-outage
           - name: dry-run
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -583,6 +611,10 @@ spec:
                   value: '{{inputs.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: set-config-gate-set-config-run-lock

@@ -65,6 +65,12 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: transaction-seconds
+        description: Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.
+        value: "20"
+      - name: accept
+        description: 'Losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: set-resources-gate
@@ -129,6 +135,8 @@ spec:
           - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--sync-paused={{inputs.parameters.sync-paused}}"
+          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
+          - "--accept={{inputs.parameters.accept}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -189,6 +197,8 @@ spec:
           - name: allow-outage
           - name: dry-run
           - name: sync-paused
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
             value: "false"
       outputs:
@@ -497,6 +507,10 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: sync-paused
                   value: '{{workflow.parameters.sync-paused}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
             template: set-resources-gate-set-resources-run
@@ -528,6 +542,8 @@ spec:
           - name: allow-outage
           - name: dry-run
           - name: sync-paused
+          - name: transaction-seconds
+          - name: accept
           - name: can-ask
       outputs:
         parameters:
@@ -564,6 +580,10 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: sync-paused
                   value: '{{inputs.parameters.sync-paused}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: set-resources

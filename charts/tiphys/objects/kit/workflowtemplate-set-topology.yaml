@@ -37,7 +37,7 @@ spec:
         description: Duration of multi-primary mode, such as 30m or 1h30m. The cluster then switches back, even if the run was stopped. If empty, the mode lasts until you run set-topology with mode=single-primary. In multi-primary mode, Oracle's operator cannot rejoin failed members.
         value: ''
       - name: accept
-        description: 'Findings to ignore, separated by commas: tables-without-key, cascading-foreign-keys, serializable-sessions, open-transactions, divergence. Each finding explains its consequence.'
+        description: 'Findings to ignore, separated by commas: tables-without-key, cascading-foreign-keys, serializable-sessions, open-transactions, divergence, running-ddl, long-rollback. Each finding explains its consequence.'
         value: ''
       - name: timeout-seconds
         description: Timeout for the switch in seconds. The Routers then get the same time to accept writes in the new mode.
@@ -48,6 +48,9 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: transaction-seconds
+        description: 'Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile. If empty, no session is ended: the run waits, and is then refused.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: topology
@@ -109,6 +112,7 @@ spec:
           - "--accept={{inputs.parameters.accept}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -166,6 +170,7 @@ spec:
           - name: accept
           - name: timeout-seconds
           - name: dry-run
+          - name: transaction-seconds
           - name: can-ask
             value: "false"
       outputs:
@@ -486,6 +491,8 @@ spec:
                   value: '{{workflow.parameters.timeout-seconds}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
                 - name: can-ask
                   value: "true"
             template: topology-steps-set-topology-lock
@@ -518,6 +525,7 @@ spec:
           - name: accept
           - name: timeout-seconds
           - name: dry-run
+          - name: transaction-seconds
           - name: can-ask
       outputs:
         parameters:
@@ -554,6 +562,8 @@ spec:
                   value: '{{inputs.parameters.timeout-seconds}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: set-topology

@@ -5,9 +5,9 @@ metadata:
   name: switch-primary
   annotations:
     tiphys.dev/about: |
-      Makes another member the primary: the member named in `to`, or else the best candidate. No server stops, and running
-      transactions can finish. The run succeeds when a majority of the members confirms the new primary and every Router
-      sends writes to it.
+      Makes another member the primary: the member named in `to`, or else the best candidate. No server stops. Open
+      transactions and table locks get `transaction-seconds` to finish, while the other clients keep working. The run succeeds
+      when a majority of the members confirms the new primary and every Router sends writes to it.
 
       Test clients write during the switch to measure how long writes stop. The switch is refused if the group is not healthy
       enough, if it is in multi-primary mode, or if a drill or another runbook is active. `dry-run` shows which member would
@@ -43,7 +43,7 @@ spec:
           - "false"
         value: "true"
       - name: transaction-seconds
-        description: Seconds to wait for open transactions on the old primary before their connections are closed.
+        description: Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.
         value: "20"
       - name: timeout-seconds
         description: Timeout for the switch in seconds, in addition to transaction-seconds. The Routers then get the same time to send writes to the new primary.
@@ -55,7 +55,7 @@ spec:
           - "false"
         value: "false"
       - name: accept
-        description: 'Loss to accept. divergence: promote the member named in to although its transactions differ from the primary''s. Clients then no longer see the rows that it lacks. Cannot be set through a webhook.'
+        description: 'Losses to accept, separated by commas. divergence: promote the member named in to although its transactions differ from the primary''s. Clients then no longer see the rows that it lacks. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more. Cannot be set through a webhook.'
         value: ''
       - name: off-node
         description: Node that is about to be drained. The primary moves to another node if it is on this one. Otherwise the run succeeds without a change.

@@ -38,7 +38,7 @@ spec:
           - "false"
         value: "false"
       - name: accept
-        description: 'Findings to ignore, separated by commas: series, downgrade, operator, removed-setting, account, plugin, function. Each finding explains its consequence.'
+        description: 'Findings to ignore, separated by commas: series, downgrade, operator, removed-setting, account, plugin, function, running-ddl, long-rollback. Each finding explains its consequence.'
         value: ''
       - name: measure
         description: Run test clients that write through the Router during the upgrade, to measure write downtime and detect lost writes.
@@ -64,6 +64,9 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: transaction-seconds
+        description: Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.
+        value: "20"
       - name: member-timeout-seconds
         description: Timeout in seconds for one member to shut down, start and catch up. 0 means the pod's grace period plus 600 s.
         value: "0"
@@ -193,6 +196,7 @@ spec:
           - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--sync-paused={{inputs.parameters.sync-paused}}"
+          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -348,6 +352,7 @@ spec:
           - name: allow-outage
           - name: dry-run
           - name: sync-paused
+          - name: transaction-seconds
           - name: can-ask
             value: "false"
       outputs:
@@ -700,6 +705,7 @@ spec:
           - "--member-timeout-seconds={{inputs.parameters.member-timeout-seconds}}"
           - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--sync-paused={{inputs.parameters.sync-paused}}"
+          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -854,6 +860,7 @@ spec:
           - name: member-timeout-seconds
           - name: allow-outage
           - name: sync-paused
+          - name: transaction-seconds
           - name: can-ask
             value: "false"
       outputs:
@@ -1196,6 +1203,8 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: sync-paused
                   value: '{{workflow.parameters.sync-paused}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
                 - name: can-ask
                   value: "true"
             template: check-upgrade
@@ -1249,6 +1258,8 @@ spec:
                   value: '{{workflow.parameters.allow-outage}}'
                 - name: sync-paused
                   value: '{{workflow.parameters.sync-paused}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
             template: upgrade-cluster
             when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} != true && ({{steps.check-upgrade.outputs.parameters.goes-on}} == true)'
     - name: upgrade-approved

@@ -1,0 +1,309 @@
+"""Tests of switches while clients hold transactions and locks on a real group."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, query
+from steps.cluster._switching import candidates, pending, quiet, rules
+from steps.cluster._switching.rules import SwitchRules
+from steps.cluster.events.handover import keeping_events
+from steps.cluster.locks import cluster_lock
+from steps.cluster.locks._history import HISTORY_ANNOTATION, HistoryStore
+from steps.cluster.restarts.set_primary import move_primary
+from steps.cluster.topology import read_topology
+from steps.core.advice import Risk
+from steps.core.errors import Refused, Temporary, VerdictAborted
+from steps.core.threads import start_daemon
+from steps.orchestration.rollback.step import roll_back_run
+from steps.runbooks.rolling_restart.step import rolling_restart
+from steps.runbooks.scale_cluster.step import scale_cluster
+from steps.runbooks.set_topology.step import set_topology
+from steps.runbooks.switch_primary.step import switch_primary
+from tests.help.cluster.group_cluster import kube as kube
+from tests.help.cluster.group_cluster import place as place
+from tests.help.cluster.group_cluster import run
+from tests.help.cluster.group_kubelet import primary
+from tests.help.mysql.group import ROOT
+from tests.help.mysql.sessions import busy_schema
+from tests.help.runbooks.approval import ask_and_approve
+from tests.help.runbooks.switch import switch
+from tests.help.waiting import eventually
+
+pytestmark = pytest.mark.both_versions
+TARGET = {"namespace": "tiphys", "cluster": "demo", "workflow": "switch-1"}
+EVENT = "CREATE EVENT tick ON SCHEDULE EVERY 1 HOUR STARTS NOW() + INTERVAL 1 HOUR DO DO 1"
+
+
+@pytest.fixture
+def old(group, kube):
+    """The primary at the start of each test, which is demo-2."""
+    pending.wait_for_group_action(kube, "demo")
+    run(group[2], "SELECT group_replication_switch_to_single_primary_mode(@@server_uuid)")
+    run(group[2], "SELECT group_replication_set_as_primary(@@server_uuid)")
+    return group[2]
+
+
+@pytest.fixture
+def sessions(old, group, monkeypatch):
+    monkeypatch.setattr(candidates, "PROOF_SECONDS", 0)
+    with busy_schema(old, group) as opened:
+        yield opened
+
+
+@contextmanager
+def while_waiting(monkeypatch, action):
+    """Call `action` when the switch first logs that it waits for a session."""
+    calls = []
+
+    def log(event, **fields):
+        if event == "sessions-awaited" and not calls:
+            calls.append(action())
+
+    monkeypatch.setattr(quiet, "log", log)
+    yield
+    assert calls, "the switch did not wait"
+
+
+def aged(sessions, server, *statements, **login):
+    return sessions.hold(server, *statements, "DO SLEEP(1.1)", **login)
+
+
+def one_line(text):
+    return " ".join(text.split())
+
+
+def block_appliers(sessions, old, *members):
+    reports = [sessions.hold(member, "BEGIN", "SELECT * FROM stock") for member in members]
+    sessions.hold(old, "ALTER TABLE stock ADD note TEXT")
+    return [report.connection_id for report in reports]
+
+
+def event_status(server):
+    return run(server, "SELECT status FROM information_schema.events WHERE event_name = 'tick'")[0][0]
+
+
+@pytest.mark.quick_cases("SET autocommit = 0")
+@pytest.mark.parametrize("begin", ["BEGIN", "SET autocommit = 0"])
+def test_transaction_can_commit_and_others_work_during_the_wait(kube, group, old, sessions, monkeypatch, begin):
+    slow = aged(sessions, old, begin, "UPDATE stock SET n = 1")
+
+    def work_and_commit():
+        sessions.hold(old, "INSERT INTO orders () VALUES ()")
+        query(slow, "COMMIT")
+
+    with while_waiting(monkeypatch, work_and_commit):
+        assert "Ended" not in switch("demo-0").summary
+    assert run(group[0], "SELECT stock.n FROM busy.stock, busy.orders") == [(1,)]
+
+
+@pytest.mark.variation
+def test_age_before_the_run_does_not_shorten_a_transactions_time(kube, old, sessions, monkeypatch):
+    slow = sessions.hold(old, "BEGIN", "UPDATE stock SET n = 1", "DO SLEEP(6)")
+    with while_waiting(monkeypatch, lambda: start_daemon(lambda: [query(slow, "DO SLEEP(1)"), slow.commit()])):
+        switch("demo-0", transaction_seconds=5)
+    assert run(old, "SELECT n FROM busy.stock") == [(1,)]
+
+
+@pytest.mark.quick_cases("lock")
+@pytest.mark.parametrize(
+    ("statements", "detail"),
+    [(["BEGIN", "UPDATE stock SET n = 1"], "1 row changed"), (["LOCK TABLES stock WRITE"], "locking busy.stock")],
+    ids=["transaction", "lock"],
+)
+def test_blocker_is_named_and_ended_and_the_group_stays_whole(kube, group, old, sessions, statements, detail):
+    blocker = aged(sessions, old, *statements)
+    bystander = sessions.hold(old)
+    name = f"session {blocker.connection_id} of app@"
+    assert name in one_line(switch("demo-0", dry_run=True).summary)
+    summary = one_line(switch("demo-0", transaction_seconds=1).summary)
+    assert f"Ended and rolled back: {name}" in summary and detail in summary
+    assert not blocker.is_connected()
+    sessions.hold(group[0], "UPDATE stock SET n = n + 2")
+    eventually(lambda: query(bystander, "SELECT n FROM stock") == [(2,)])
+    assert read_topology(kube, "demo", credentials=ROOT).is_whole
+    assert HISTORY_ANNOTATION not in kube.cluster("demo").annotations
+
+
+@pytest.mark.variation
+def test_statement_that_waits_for_the_blocker_survives(kube, old, sessions):
+    aged(sessions, old, "BEGIN", "UPDATE stock SET n = 1")
+    _, update = sessions.start(old, "UPDATE stock SET n = 7")
+    switch("demo-0", transaction_seconds=2)
+    assert update.exception(30) is None
+    assert run(old, "SELECT n FROM busy.stock") == [(7,)]
+
+
+def test_switch_is_refused_if_every_candidate_is_blocked(kube, group, old, sessions):
+    reports = block_appliers(sessions, old, *group[:2])
+    with pytest.raises(Refused, match=rf"demo-0 .* session {reports[0]} of app.*demo-1 .* session {reports[1]} of"):
+        switch()
+    assert primary(kube) == "demo-2"
+
+
+@pytest.mark.variation
+def test_candidate_that_is_blocked_after_the_plan_is_replaced(kube, group, old, sessions, monkeypatch):
+    aged(sessions, old, "BEGIN")
+    run(group[0], "SET GLOBAL group_replication_member_weight = 90")
+    try:
+        with while_waiting(monkeypatch, lambda: block_appliers(sessions, old, group[0])):
+            outputs = switch(transaction_seconds=1)
+    finally:
+        run(group[0], "SET GLOBAL group_replication_member_weight = 50")
+    assert outputs.new_primary == "demo-1" and "demo-0 was planned" in outputs.summary
+    sessions.hold(group[1], "UPDATE stock SET note = 'written'")
+
+
+@pytest.mark.variation
+def test_no_session_is_ended_if_the_candidate_has_a_table_lock(kube, group, old, sessions):
+    idle = aged(sessions, old, "BEGIN")
+    sessions.hold(group[0], "FLUSH TABLES WITH READ LOCK")
+    with pytest.raises(Refused, match="demo-0 .*locking all tables"):
+        move_primary(kube, "demo", "demo-0", ROOT, timeout=2, running_seconds=1)
+    assert idle.is_connected()
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("login", [{"user": "mysqlrouter"}, {"conn_attrs": {WORKFLOW_ATTRIBUTE: "backup-1"}}])
+def test_sessions_of_the_clusters_own_software_are_never_ended(kube, old, sessions, login):
+    other = sessions.hold(old, "BEGIN")
+    own = aged(sessions, old, "BEGIN", **login)
+    with pytest.raises(Refused, match="is never ended"):
+        move_primary(kube, "demo", "demo-0", ROOT, timeout=5, running_seconds=1)
+    assert own.is_connected() and other.is_connected()
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("loss", rules.SESSION_LOSSES)
+def test_costly_work_is_refused_and_the_advice_accepts_it(kube, old, sessions, monkeypatch, loss):
+    sessions.hold(old, "BEGIN", "INSERT INTO stock (n) VALUES (1), (2)")
+    if loss == rules.RUNNING_DDL:
+        sessions.start(old, "ALTER TABLE stock ADD INDEX (n)")
+    else:
+        monkeypatch.setattr(rules, "LONG_ROLLBACK_ROWS", 2)
+    run(old, "DO SLEEP(2)")
+    with pytest.raises(Refused, match=f"accept={loss}"):
+        rolling_restart.call(**TARGET, dry_run=True)
+    with pytest.raises(Refused, match=f"accept={loss}") as refused:
+        switch("demo-0", transaction_seconds=1)
+    wait, again = refused.value.advice
+    assert wait.is_wait and again.risk is Risk.DATA_LOSS
+    arguments = [f"--{name}={value}" for name, value in (TARGET | again.parameters).items()]
+    outputs = switch_primary.call(**switch_primary.make_context("step", arguments).params)
+    assert outputs.new_primary == "demo-0" and "2 rows changed" in one_line(outputs.summary)
+
+
+@pytest.mark.variation
+def test_ddl_that_starts_after_the_plan_is_awaited(kube, group, old, sessions):
+    aged(sessions, old, "BEGIN", "SELECT * FROM stock")
+    _, alter = sessions.start(old, "ALTER TABLE stock ADD INDEX (n)")
+    move_primary(kube, "demo", "demo-0", ROOT, running_seconds=1)
+    assert alter.exception(30) is None
+    assert len(run(group[0], "SHOW INDEX FROM busy.stock")) == 2
+
+
+@pytest.mark.variation
+def test_long_pause_without_a_quiet_moment_leads_the_summary(kube, old, sessions, monkeypatch):
+    monkeypatch.setattr(SwitchRules, "search_seconds", 0)
+    name = f"session {aged(sessions, old, 'BEGIN', 'UPDATE stock SET n = 1').connection_id} of app@"
+    warning, _, rest = one_line(switch("demo-0", transaction_seconds=6, measure=True).summary).partition("demo: ")
+    assert warning.startswith("Warning: writes stopped for") and name in warning
+    assert f"Ended and rolled back: {name}" in rest and "1 row changed" in rest
+
+
+@pytest.mark.variation
+def test_new_session_does_not_invalidate_an_approval(kube, old, sessions, monkeypatch):
+    ask_and_approve(kube, "demo", monkeypatch, lambda: switch("demo-0", transaction_seconds=1))
+    aged(sessions, old, "BEGIN")
+    assert switch("demo-0", transaction_seconds=1).new_primary == "demo-0"
+
+
+@pytest.mark.variation
+def test_stop_during_the_wait_changes_nothing(kube, old, sessions, monkeypatch):
+    idle = aged(sessions, old, "BEGIN")
+    with while_waiting(monkeypatch, lambda: os.kill(os.getpid(), signal.SIGTERM)), pytest.raises(VerdictAborted):
+        switch("demo-0")
+    assert idle.is_connected() and primary(kube) == "demo-2"
+    assert cluster_lock.read(kube.cluster("demo")) is None
+
+
+@pytest.mark.variation
+def test_scaling_ends_no_session_and_leaves_no_switch_pending(kube, old, sessions):
+    idle = aged(sessions, old, "BEGIN", "SELECT * FROM stock")
+    name = f"session {idle.connection_id} of app@"
+    assert name in one_line(scale_cluster.call(**TARGET, servers=2, dry_run=True).plan)
+    with pytest.raises(Refused, match=f"{name}.*set transaction-seconds"):
+        scale_cluster.call(**TARGET, servers=2, timeout_seconds=2)
+    assert not pending.pending_action(kube, "demo")
+    query(idle, "COMMIT")
+    assert primary(kube) == "demo-2" and kube.cluster("demo").server_count == 3
+
+
+@pytest.mark.variation
+def test_mode_switch_ends_a_table_lock_only_if_it_may(kube, group, old, sessions):
+    set_topology.call(**TARGET, mode="multi-primary")
+    lock = sessions.hold(group[0], "LOCK TABLES stock WRITE")
+    with pytest.raises(Refused, match="locking busy.stock"):
+        set_topology.call(**TARGET, mode="single-primary", timeout_seconds=2)
+    assert lock.is_connected()
+    outputs = set_topology.call(**TARGET, mode="single-primary", transaction_seconds=1)
+    assert outputs.primaries == "demo-2" and "Ended and rolled back" in outputs.summary
+    assert HISTORY_ANNOTATION not in kube.cluster("demo").annotations
+
+
+@pytest.mark.variation
+def test_events_resume_after_each_switch_and_before_the_end_of_the_run(kube, group, old, sessions):
+    sessions.hold(old, EVENT)
+    with keeping_events(kube, "demo"):
+        for number in (0, 1):
+            move_primary(kube, "demo", f"demo-{number}", ROOT)
+            eventually(lambda member=group[number]: event_status(member) == "ENABLED")
+
+
+@contextmanager
+def step_that_blocks_clients(tmp_path: Path):
+    """Run switch-primary in a process that finds no quiet moment, and kill it after the block."""
+    program = (
+        "from steps.cluster._switching.rules import SwitchRules; SwitchRules.search_seconds = 0;"
+        "from steps.cli import main; main()"
+    )
+    options = [f"--{name}={value}" for name, value in (TARGET | {"to": "demo-0", "transaction-seconds": 200}).items()]
+    environment = {**os.environ, "STEP_OUTPUTS": str(tmp_path)}
+    with subprocess.Popen([sys.executable, "-c", program, "switch-primary", *options], env=environment) as process:
+        try:
+            yield
+        finally:
+            process.kill()
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("successor", ["retry", "cleanup"])
+def test_lock_outlasts_a_killed_step_until_mysql_has_switched(
+    kube, group, old, sessions, monkeypatch, tmp_path, successor
+):
+    idle = aged(sessions, old, EVENT, "BEGIN")
+    with step_that_blocks_clients(tmp_path):
+        eventually(lambda: (HistoryStore(kube, "demo", "switch-1").read().write_downtime or 0) > 5)
+
+    def go_on():
+        return switch("demo-0") if successor == "retry" else roll_back_run.call(**TARGET, keep_ledger=False)
+
+    with monkeypatch.context() as patch, pytest.raises(Temporary, match=f"session {idle.connection_id} of app"):
+        patch.setattr(pending, "WAIT_SECONDS", 0)
+        go_on()
+    assert cluster_lock.read(kube.cluster("demo")) is not None
+    sessions.end()
+    outputs = go_on()
+    assert primary(kube) == "demo-0" and event_status(group[0]) == "ENABLED"
+    assert cluster_lock.read(kube.cluster("demo")) is None
+    if successor == "retry":
+        assert outputs.summary.startswith("Warning: writes stopped for at least")
+        assert "The run was interrupted" in outputs.summary and "nothing was measured" not in outputs.summary
+        assert outputs.write_downtime_seconds is None
