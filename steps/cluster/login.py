@@ -37,7 +37,7 @@ class Login:
 
 def find_login(kube: Kube, cluster: Cluster) -> Login:
     """Return root, or the operator's account if more servers accept that. Its sessions never wait for the group."""
-    root = replace(root_credentials(kube, cluster), eventual=True)
+    root = replace(root_credentials(kube, cluster), eventual=True, waits_if_full=True)
     addresses = [address for address in server_addresses(kube.servers(cluster.name)).values() if address]
     errors = map_in_threads(lambda address: _login_error(address, root), addresses)
     rejections = [each for each in errors if each in _REJECTED]
@@ -46,7 +46,7 @@ def find_login(kube: Kube, cluster: Cluster) -> Login:
     # A single server rejects the Secret while it is being initialized, or if it has missed a change of the password.
     root_error = rejections[0] if len(rejections) > errors.count(0) else 0
     with suppress(StepError, KeyError):
-        operator = replace(operator_login(kube, cluster.name, root), eventual=True)
+        operator = replace(operator_login(kube, cluster.name, root), eventual=True, waits_if_full=True)
         if map_in_threads(lambda address: _login_error(address, operator), addresses).count(0) > errors.count(0):
             return Login(operator, root_error, is_operator=True)
     return Login(root, root_error)
@@ -56,7 +56,7 @@ def router_login(kube: Kube, cluster: str, root: Credentials) -> Credentials | N
     """Return the Routers' account, or None if its Secret cannot be read."""
     try:
         secret = kube.secret(router_secret(cluster))
-        return replace(root, user=secret[ROUTER_KEYS[0]], password=secret[ROUTER_KEYS[1]])
+        return replace(root, user=secret[ROUTER_KEYS[0]], password=secret[ROUTER_KEYS[1]], waits_if_full=False)
     except (StepError, KeyError):
         return None
 

@@ -7,8 +7,10 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeAlias
 
+from steps.clients.mysql._reserved import wait_for_reserved
 from steps.clients.mysql.tls import NOT_VERIFIED, SETTING, Trust, is_required
 from steps.core.errors import Refused, StepError, Temporary
 
@@ -88,9 +90,11 @@ def connect(
     timeouts: dict[str, Any] = {}
     if read_timeout is not None:
         timeouts = {"read_timeout": max(1, round(read_timeout)), "write_timeout": max(1, round(read_timeout))}
-    connection = driver.Connection(
+    is_router = port in (ROUTER_RW_PORT, ROUTER_RO_PORT)
+    attempt = partial(
+        driver.Connection,
         trust=credentials.trust,
-        is_router=port in (ROUTER_RW_PORT, ROUTER_RO_PORT),
+        is_router=is_router,
         host=host,
         port=port,
         user=credentials.user,
@@ -104,6 +108,7 @@ def connect(
         conn_attrs=_attributes(),
         **timeouts,
     )
+    connection = wait_for_reserved(attempt) if credentials.waits_if_full and not is_router else attempt()
     if credentials.eventual:
         try:
             query(connection, _EVENTUAL)
@@ -247,9 +252,11 @@ class Credentials:
             is off. Derive credentials for other accounts with `dataclasses.replace`, which preserves this field.
         eventual: Whether sessions use the consistency level EVENTUAL. At other levels, statements wait on a new primary
             that has a backlog, or fail on a member without a quorum.
+        waits_if_full: Whether to wait briefly for the connection that a full server reserves for administrators.
     """
 
     user: str
     password: str = field(repr=False)
     trust: Trust | None = field(default=None, repr=False)
     eventual: bool = field(default=False, repr=False, compare=False)
+    waits_if_full: bool = field(default=False, repr=False, compare=False)

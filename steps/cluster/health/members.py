@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from steps.cluster.health._saturation import saturation_advice
 from steps.cluster.health.facts import Facts
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, unknown
 from steps.cluster.health.outage import repair_command, show_repair
 from steps.cluster.health.servers import Server
 from steps.cluster.locks import multi_primary
-from steps.cluster.operator.accounts import sql_command
 from steps.cluster.topology import Topology
-from steps.core.advice import Risk, manual
+from steps.core.advice import Risk
 from steps.core.report.text import counted, counted_or_no
 from steps.core.submission import submit
 
@@ -134,17 +134,10 @@ def judge_saturation(topology: Topology, namespace: str = "") -> list[Finding]:
         return []
     others = "; ".join(f"{pod}: {reason}" for pod, reason in topology.unreachable.items() if pod not in pods)
     seen = f"{', '.join(pods)} rejected the connection with error 1040, Too many connections"
-    scope = f" -n {namespace}" if namespace else ""
-    lines = [
-        "Close the connections that go through the Routers, or raise the limit, retrying until the command connects. "
-        "Then find the clients with SHOW PROCESSLIST, and make the new limit permanent with set-config.",
-        # A rolling restart would keep the old pods, because a new Router cannot connect and never becomes ready.
-        f"kubectl delete pod -l component=mysqlrouter,mysql.oracle.com/cluster={topology.cluster}{scope}",
-        *(sql_command(namespace, pod, "SET GLOBAL max_connections = @@max_connections + 200") for pod in pods),
-    ]
+    advice = saturation_advice(topology.cluster, pods, namespace, seen)
     impact = "max_connections is reached and the administrators' extra connection is in use, so no client can connect"
     detail = f"could not be checked: {seen}" + (f" ({others})" if others else "")
-    return [Finding("quorum", CRITICAL, detail, impact, advice=[manual("\n".join(lines), f"{seen}.")])]
+    return [Finding("quorum", CRITICAL, detail, impact, advice=[advice])]
 
 
 def judge_operator(facts: Facts) -> list[Finding]:

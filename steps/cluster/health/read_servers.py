@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from datetime import UTC, datetime
 
+from steps.clients.mysql._reserved import is_too_many_connections
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.config.native_password import native_password_setting
 from steps.cluster.health.prepared_xa import read_long_prepared
@@ -41,7 +42,7 @@ def read_servers(addresses: Mapping[str, str], credentials: Credentials, timeout
             with session(addresses[pod], SERVER_PORT, credentials, what=pod, timeout=timeout) as connection:
                 return read_server(connection, pod)
         except StepError as error:
-            return Server(pod, datetime.now(UTC), error=str(error))
+            return Server(pod, datetime.now(UTC), error=str(error), is_full=is_too_many_connections(error))
 
     return map_in_threads(read_one, sorted(addresses), 16)
 

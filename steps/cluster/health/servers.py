@@ -39,6 +39,7 @@ class Server:
         unfinished_recovery: Backup name of an unfinished recovery, or empty if there is none.
         recovery_channel: Whether the replication channel for recoveries exists.
         prepared_xa: XIDs of all prepared XA transactions, if any of these transactions is old.
+        is_full: Whether `error` is error 1040, Too many connections.
     """
 
     pod: str
@@ -56,6 +57,7 @@ class Server:
     unfinished_recovery: str = ""
     recovery_channel: bool = False
     prepared_xa: tuple[str, ...] = ()
+    is_full: bool = False
 
     @property
     def connections_used(self) -> float:
@@ -115,6 +117,11 @@ def judge_connections(servers: Sequence[Server]) -> list[Finding]:
         )
         for server in responding
         if server.connections_used >= CONNECTIONS_HIGH
+    ]
+    findings += [
+        Finding("connections", CRITICAL, server.error, "clients cannot connect", "run check-cluster again")
+        for server in servers
+        if server.is_full
     ]
     if responding and not findings:
         busiest = max(responding, key=lambda server: server.connections_used)

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from steps.backups.status.divergence import diverged_findings
 from steps.cluster.client import Kube
 from steps.cluster.divergence import MemberComparison, compare_members
+from steps.cluster.health._saturation import judge_full_members, read_full_members
 from steps.cluster.health.events import check_events
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, advice_of
 from steps.cluster.health.members import judge_saturation
@@ -86,6 +87,10 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
         *causes.blocked_primary(survey, namespace),
     ]
     lockouts = causes.lockouts(survey, cluster)
+    full = read_full_members(snapshot.topology, credentials, timeout)
+    # A repair would take a full server that the survey has missed for a failed one.
+    obstacles += judge_full_members(cluster.name, [pod for pod in full if pod not in survey.servers], namespace)
+    lockouts += judge_full_members(cluster.name, [pod for pod in full if pod in survey.servers], namespace)
     clones = causes.clones(survey, namespace)
     diverged: list[Finding] = []
     events: list[Finding] = []

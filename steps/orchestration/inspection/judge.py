@@ -11,7 +11,7 @@ from steps.cluster.divergence import MemberComparison
 from steps.cluster.health import config_drift, data, members, placement, routers, servers, storage
 from steps.cluster.health.divergence import judge_divergence
 from steps.cluster.health.facts import Facts
-from steps.cluster.health.finding import Finding, unknown
+from steps.cluster.health.finding import WARNING, Finding, unknown
 from steps.cluster.health.placement import Placement
 from steps.cluster.health.prepared_xa import judge_prepared
 from steps.cluster.health.servers import Server
@@ -75,10 +75,24 @@ def _configuration(inspection: Inspection) -> list[Finding]:
     return findings
 
 
+def _unread_primary(inspection: Inspection) -> list[Finding]:
+    """Warn if a primary could not be read. Its checks are then `unknown`, which does not count towards `health`."""
+    facts = inspection.facts
+    read = {server.pod for server in servers.answering(inspection.servers)} - set(facts.topology.unreachable)
+    impact = "its checks did not run, so the cluster may have problems that are not listed"
+    action = "check the load of that server and the network to it, then run check-cluster again"
+    return [
+        Finding("servers", WARNING, f"the primary {member.pod or member.host} could not be read", impact, action)
+        for member in facts.topology.members
+        if member.role == "PRIMARY" and (member.pod not in read or facts.keyless is None)
+    ]
+
+
 DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
     "divergence": lambda inspection: judge_divergence(inspection.comparison),
     "mode": lambda inspection: members.judge_mode(inspection.servers, inspection.facts.topology),
     "servers": lambda inspection: servers.judge_silence(inspection.servers),
+    "unread primary": _unread_primary,
     "lag": lambda inspection: servers.judge_lag(inspection.servers),
     "settings": lambda inspection: config_drift.judge_members_settings(inspection.servers),
     "configuration": _configuration,

@@ -137,6 +137,10 @@ def diagnose(evidence: Evidence) -> Cause:
 
     causes = [_cause(evidence, episode, history, is_whole=is_known and not down) for episode in episodes]
     chosen = next((cause for cause, episode in zip(causes, episodes, strict=True) if is_candidate(episode)), None)
+    # A failure that lasts comes first, because the clients that wait for it can use up the connections.
+    if evidence.full and (chosen is None or chosen.is_over):
+        proof = tuple(f"{pod} has no free connection for an application." for pod in evidence.full)
+        chosen = Cause(Kind.CONNECTIONS_FULL, tuple(evidence.full), proof=proof)
     earlier = tuple(cause for cause in causes if cause is not chosen)[:10]
     if chosen:
         return replace(chosen, earlier=earlier)

@@ -9,9 +9,11 @@ from functools import partial
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
+from steps.clients.mysql._reserved import is_too_many_connections
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.tls import SETTING
 from steps.cluster.client import CLUSTERS, Kube
+from steps.cluster.health._saturation import is_full
 from steps.cluster.login import find_login
 from steps.cluster.operator import log as operator_log
 from steps.cluster.operator import names
@@ -139,6 +141,7 @@ class Collector:
         if self.credentials:
             self.secrets.add(self.credentials.password)
         states = {pod: state for pod, each in reading_members.items() if (state := each.result())}
+        refusing = [pod for pod, each in reading_members.items() if each.error and is_too_many_connections(each.error)]
         unverified = [pod for pod in pods if pod in addresses] if tls_advice else []
         if self.credentials and self.credentials.trust:
             unverified = [pod for pod, each in reading_members.items() if isinstance(each.error, Refused)]
@@ -163,6 +166,7 @@ class Collector:
             is_deleted=isinstance(reading_resource.error, NotFound),
             unverified=unverified,
             tls_advice=tls_advice,
+            full=sorted(refusing + [pod for pod, state in states.items() if state.is_full]),
         )
 
     def _start_logs(self, gatherer: Gatherer, pods: Sequence[Object]) -> dict[ContainerRun, Reading[str]]:
@@ -241,7 +245,7 @@ def read_member(pod: str, address: str, credentials: Credentials) -> MemberState
             f"{at} UTC, channel {channel}, error {number}: {message}"
             for channel, at, number, message in query(connection, ERRORS_SQL)
         ]
-    return MemberState(view, executed.replace("\n", ""), received.replace("\n", ""), errors)
+        return MemberState(view, executed.replace("\n", ""), received.replace("\n", ""), errors, is_full(connection))
 
 
 def read_error_log(pod: str, address: str, credentials: Credentials, since: datetime) -> str:

@@ -49,6 +49,7 @@ class MemberState:
     executed: str
     received: str = ""
     errors: Sequence[str] = ()
+    is_full: bool = False
 
     @property
     def state(self) -> str:
@@ -70,6 +71,7 @@ class Evidence:
         is_deleted: Whether the API server said that the InnoDBCluster does not exist.
         unverified: The pods whose servers were not queried, because `mysql-tls-verify` could not verify them.
         tls_advice: Why they could not be verified, and what to do. It is safe to send to chat.
+        full: The pods whose servers have reached `max_connections`.
     """
 
     cluster: str
@@ -92,6 +94,7 @@ class Evidence:
     is_deleted: bool = False
     unverified: Sequence[str] = ()
     tls_advice: str = ""
+    full: Sequence[str] = ()
 
     @property
     def is_state_unknown(self) -> bool:
@@ -122,10 +125,11 @@ class Evidence:
         """The pods whose servers are ONLINE according to both the majority of the group and the server itself.
 
         The server's own state is checked too, because the group still lists a member as ONLINE for five seconds after
-        it has crashed.
+        it has crashed. A server that refuses the connection with error 1040 has not crashed.
         """
         agreed = {member.pod for member in self.topology.members if member.state == "ONLINE"}
-        return sorted(pod for pod, member in self.members.items() if pod in agreed and member.state == "ONLINE")
+        confirmed = {pod for pod, member in self.members.items() if member.state == "ONLINE"}
+        return sorted(agreed & confirmed.union(self.full))
 
     @property
     def primaries(self) -> list[str]:

@@ -81,7 +81,7 @@ def check_and_advise(kube: Kube, cluster: str, credentials: Credentials | None) 
 
 def overall(findings: Sequence[Finding], evidence: Evidence) -> str:
     """Return ok, warning or critical. A cluster whose group could not be checked is never ok."""
-    if not evidence.primaries:
+    if evidence.full or not evidence.primaries:
         return CRITICAL
     is_unchecked = any(finding.check == "health" and finding.severity == UNKNOWN for finding in findings)
     is_degraded = len(evidence.online) < len(evidence.expected_pods)

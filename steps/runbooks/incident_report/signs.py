@@ -27,6 +27,7 @@ class Kind(StrEnum):
     QUORUM_LOST = "quorum-lost"
     EXPELLED = "expelled"
     PRIMARY_SWITCHED = "primary-switched"
+    CONNECTIONS_FULL = "connections-full"
     OWN_RUN = "own-run"
     UNKNOWN = "unknown"
     NONE = "none"

@@ -86,6 +86,10 @@ _TEXTS = {
         "The primary was changed on request",
         "No server failed. If the change was not planned, find out who called group_replication_set_as_primary.",
     ),
+    Kind.CONNECTIONS_FULL: (
+        "{pods} reached max_connections, so clients get error 1040",
+        "Look for a connection pool that leaks or is too large, and for statements that wait for a lock.",
+    ),
     Kind.OWN_RUN: ("", "Check the result of that run with `tiphys logs {detail} -n {namespace}`."),
     Kind.UNKNOWN: ("", "Read the timeline in the report, and its list of what was not collected."),
     Kind.NONE: (
@@ -140,7 +144,7 @@ def _observed_state(cause: Cause, evidence: Evidence) -> str:
     if not evidence.members:
         return "No server could be queried."
     online = f"{len(evidence.online)} of {len(evidence.expected_pods)} members are ONLINE"
-    if not evidence.primaries and evidence.unverified:
+    if not evidence.primaries and (evidence.unverified or cause.kind is Kind.CONNECTIONS_FULL):
         return f"No primary was found; {online}."
     if not evidence.primaries:
         return f"The group has no primary and cannot accept writes; {online}."

@@ -7,15 +7,17 @@ check found it.
 from __future__ import annotations
 
 import json
+import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
+from click.testing import CliRunner
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -23,14 +25,17 @@ from cryptography.x509.oid import NameOID
 
 from steps.backups.status.backups import read_backups
 from steps.clients.kube import cordon
-from steps.clients.mysql.connection import close, query
+from steps.clients.mysql import _reserved
+from steps.clients.mysql.connection import close, query, session
 from steps.cluster.client import Kube
 from steps.cluster.health import read_facts, servers
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, health
 from steps.cluster.locks import cluster_lock, multi_primary
+from steps.cluster.login import find_login
 from steps.orchestration.diagnosis.diagnose import Diagnosis
-from steps.orchestration.inspection import judge
+from steps.orchestration.inspection import examine, judge
 from steps.orchestration.inspection.examine import inspect_cluster
+from steps.runbooks.incident_report.step import incident_report
 from tests.help.drills.journal import make_book
 from tests.help.local.apiserver import object_of
 from tests.help.local.platform import own_subnet
@@ -468,6 +473,78 @@ def test_injected_fault_is_found_by_its_own_check(world: World, fault: Fault, mo
         monkeypatch.setattr(judge, checks, kept)
     inspection = replace(inspection, diagnosis=Diagnosis())
     assert fault.check not in problems(inspection), "the fault must be missed without its check"
+
+
+@contextmanager
+def full_primary(world: World) -> Iterator[None]:
+    """Leave only the connection that is reserved for administrators."""
+    with ExitStack() as stack:
+        pool = [stack.enter_context(closing(world.servers["demo-0"].connect())) for _ in range(10)]
+        ((_, connected),) = query(pool[0], "SHOW STATUS LIKE 'Threads_connected'")
+        query(pool[0], f"SET GLOBAL max_connections = {connected}")
+        stack.callback(query, pool[0], "SET GLOBAL max_connections = 151")
+        yield
+
+
+def assert_incident_is_full_primary(folder: Path) -> None:
+    result = CliRunner().invoke(
+        incident_report, ["--namespace=tiphys", "--cluster=demo"], env={"STEP_OUTPUTS": str(folder)}
+    )
+    assert result.exit_code == 0, result.output
+    report = json.loads((folder / "report.json").read_text())
+    assert (report["cause"], report["health"], report["primary"]) == ("connections-full", CRITICAL, "demo-0")
+    assert "SET GLOBAL max_connections" in report["advice"]
+
+
+def test_full_primary_is_read_through_the_reserved_connection(world: World, tmp_path: Path) -> None:
+    with full_primary(world):
+        inspection = world.inspect()
+        assert_incident_is_full_primary(tmp_path)
+    findings = judge.judge_all(inspection)
+    assert (findings[0].severity, findings[0].seen) == (CRITICAL, "demo-0 reached max_connections")
+    assert {finding.check for finding in findings if finding.severity == UNKNOWN} == {"disk"}
+
+
+def test_diagnosis_waits_until_the_reserved_connection_is_free(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_reserved, "_WAIT_SECONDS", 60)
+    credentials = find_login(world.kube, world.kube.cluster("demo")).credentials
+    with full_primary(world):
+        threading.Timer(0.2, close, [world.servers["demo-0"].connect()]).start()
+        with session(ADDRESSES["demo-0"], 3306, credentials) as connection:
+            assert query(connection, "SELECT 1") == [(1,)]
+
+
+@pytest.mark.variation
+def test_losing_the_reserved_connection_during_the_check_is_critical(
+    world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    read_servers = examine.read_servers
+    with full_primary(world), ExitStack() as stack:
+
+        def take_reserved_first(addresses, credentials, timeout):
+            stack.enter_context(session(ADDRESSES["demo-0"], 3306, credentials))
+            monkeypatch.setattr(_reserved, "_WAIT_SECONDS", 0)
+            return read_servers(addresses, credentials, timeout)
+
+        monkeypatch.setattr(examine, "read_servers", take_reserved_first)
+        inspection = world.inspect()
+        assert_incident_is_full_primary(tmp_path)
+    assert problems(inspection)["connections"] == CRITICAL
+    assert "SET GLOBAL max_connections" in inspection.diagnosis.advice[0].manual
+    assert problems(replace(inspection, diagnosis=Diagnosis()))["connections"] == CRITICAL
+
+
+def test_health_is_not_ok_if_a_reading_of_the_primary_failed(world: World) -> None:
+    inspection = world.inspect()
+    facts = inspection.facts
+    silent = replace(inspection.servers[0], error="timed out")
+    without_view = replace(facts.topology, unreachable={"demo-0": "timed out"})
+    for unread in (
+        replace(inspection, servers=[silent, *inspection.servers[1:]]),
+        replace(inspection, facts=replace(facts, topology=without_view)),
+        replace(inspection, facts=replace(facts, keyless=None)),
+    ):
+        assert problems(unread) == {"servers": WARNING}
 
 
 @pytest.mark.variation
