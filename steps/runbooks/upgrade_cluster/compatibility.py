@@ -9,8 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import pairwise
 
 from steps.clients.mysql.option_file import loose_settings, settings_of
+from steps.clients.mysql.tokens import tokenize
 from steps.cluster.function_calls import Call, calls_in
 from steps.cluster.version_path import Finding, Version
 from steps.core.report.text import join_names
@@ -85,9 +87,10 @@ class Inventory:
         persisted: Variable names in each server's mysqld-auto.cnf, by pod name.
         accounts: Accounts as user@host, by authentication plugin.
         plugins: Names of the plugins that are active on any server.
-        code: SQL text of each stored program, view and generated column, by name.
+        code: SQL text of each stored program and view, by name.
         drift: Differences between the ConfigMap and spec.mycnf.
         skipped: Objects that could not be read, each with the reason.
+        expressions: Name and SQL text of each generated column, default, check constraint and functional key part.
     """
 
     cnf: Mapping[str, str] = field(default_factory=dict)
@@ -97,6 +100,7 @@ class Inventory:
     code: Mapping[str, str] = field(default_factory=dict)
     drift: tuple[str, ...] = ()
     skipped: tuple[str, ...] = ()
+    expressions: Sequence[tuple[str, str]] = ()
 
 
 ACCEPTABLE = ("series", "downgrade", "operator", "removed-setting", "account", "plugin", "function")
@@ -125,6 +129,7 @@ def findings(inventory: Inventory, current: Version, target: Version) -> list[Fi
         *_persisted(inventory, current, target),
         *_accounts(inventory, current, target),
         *_plugins(inventory, current, target),
+        *_tables(inventory, current, target),
     ]
     result += [*_code(inventory, current, target), *_direction(current, target)]
     result += [
@@ -231,6 +236,25 @@ def _plugins(inventory: Inventory, current: Version, target: Version) -> list[Fi
         )
         for name in sorted(inventory.plugins & set(removed))
     ]
+
+
+def _tables(inventory: Inventory, current: Version, target: Version) -> list[Finding]:
+    """Report removed functions in table definitions. They cannot be accepted, because the upgrade cannot be undone."""
+    findings = []
+    for name, series in removed_between(GONE_FUNCTIONS, current, target).items():
+        if callers := sorted({label for label, text in inventory.expressions if _has_call(text, name)}):
+            means = (
+                f"the function was removed in {series}, which then fails to start or to open the table; before the "
+                "upgrade, use ALTER TABLE to drop each one or to redefine it with SHA2(..., 256), which returns "
+                "different values of 64 characters"
+            )
+            findings.append(Finding("table", f"{name.upper()}() is called by {join_names(callers, 5)}", means))
+    return findings
+
+
+def _has_call(expression: str, function: str) -> bool:
+    """Return whether an expression calls a function. The server quotes all other names when it prints one."""
+    return (function.upper(), "(") in pairwise(token.word for token in tokenize(expression))
 
 
 def _code(inventory: Inventory, current: Version, target: Version) -> list[Finding]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
@@ -30,7 +31,10 @@ _EXPRESSIONS_SQL = (
     f" AND (generation_expression <> '' OR extra LIKE '%DEFAULT_GENERATED%')"
     f" UNION ALL SELECT CONCAT('check ', constraint_schema, '.', constraint_name), check_clause"
     f" FROM information_schema.check_constraints WHERE constraint_schema NOT IN {SYSTEM_SCHEMAS}"
+    f" UNION ALL SELECT CONCAT('index ', table_schema, '.', table_name, '.', index_name), expression"
+    f" FROM information_schema.statistics WHERE table_schema NOT IN {SYSTEM_SCHEMAS} AND expression IS NOT NULL"
 )
+"""The expressions in table definitions. Partitioning is omitted, because it allows none of the removed functions."""
 CLUSTER_CNF = "99-extra.cnf"
 """Key of the ConfigMap entry that is generated from spec.mycnf."""
 
@@ -66,13 +70,14 @@ def inspect_servers(kube: Kube, cluster: Cluster, topology: Topology, credential
             plugins |= {str(row[0]).lower() for row in query(connection, PLUGINS_SQL)}
     accounts: dict[str, list[str]] = {}
     code: dict[str, str] = {}
+    expressions: list[tuple[str, str]] = []
     if topology.primary is not None:
         primary = topology.primary
         with session(primary.address, SERVER_PORT, credentials, what=f"primary {primary.pod}") as connection:
             for plugin, account in query(connection, ACCOUNTS_SQL):
                 accounts.setdefault(str(plugin), []).append(str(account))
-            code = {str(label): str(text or "") for label, text in query(connection, _EXPRESSIONS_SQL)}
-            code |= {each.label: each.text for each in read_programs(connection)}
+            expressions = [(str(label), _unescaped(text)) for label, text in query(connection, _EXPRESSIONS_SQL)]
+            code = {each.label: each.text for each in read_programs(connection)}
     differences = drift(cnf["spec.mycnf"], files.get(CLUSTER_CNF)) if CLUSTER_CNF in files else ()
     return Inventory(
         cnf=cnf,
@@ -82,7 +87,13 @@ def inspect_servers(kube: Kube, cluster: Cluster, topology: Topology, credential
         code=code,
         drift=differences,
         skipped=tuple(skipped),
+        expressions=expressions,
     )
+
+
+def _unescaped(expression: str) -> str:
+    """Remove the extra backslash that information_schema puts before each quote and backslash of an expression."""
+    return re.sub(r"\\(['\\])", r"\1", expression)
 
 
 def drift(mycnf: str, config_map: str | None) -> tuple[str, ...]:
