@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
+from steps.cluster._query_logs import NO_QUERY_LOGS
 from steps.cluster.client import Kube
 from steps.cluster.login import find_login
 from steps.cluster.topology import read_topology
@@ -101,7 +102,7 @@ class _Guard:
         if primary is None:
             return
         with session(primary.address, SERVER_PORT, credentials, read_timeout=TIMEOUT_SECONDS) as connection:
-            query(connection, "SET SESSION lock_wait_timeout = 1, transaction_read_only = OFF")
+            query(connection, f"SET SESSION lock_wait_timeout = 1, transaction_read_only = OFF, {NO_QUERY_LOGS}")
             log("join-guard-started", cluster=self._cluster, primary=primary.pod)
             self._watch(connection, has_majority=2 * len(topology.members) > topology.expected)
 

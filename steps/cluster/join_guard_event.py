@@ -13,6 +13,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Connection, Credentials, query, session
+from steps.cluster._query_logs import NO_QUERY_LOGS
 from steps.cluster.client import Kube
 from steps.cluster.join_guard import AS_PRIMARY, BACKUP_LOCK_SQL, EVENT, LAST_CERTIFIED_SQL, STATEMENT
 from steps.cluster.login import find_login
@@ -32,6 +33,7 @@ _INSTALLED = (
     f" WHERE event_schema = '{EVENT.schema}' AND event_name = '{EVENT.table}' AND status = 'ENABLED'"
 )
 _RECOVERING = "FROM performance_schema.replication_group_members WHERE member_state = 'RECOVERING'"
+_RECOVERING_IDS = f"SELECT COALESCE(GROUP_CONCAT(member_id), '') {_RECOVERING}"
 _GROUP = (
     "SELECT MAX(group_name) FROM performance_schema.replication_connection_status"
     " WHERE channel_name = 'group_replication_applier'"
@@ -41,14 +43,17 @@ _TAGGED = f"REGEXP_REPLACE({_OWN_GTIDS}, '^{{group}}(:[0-9-]+)*', '')"
 _BODY = f"""BEGIN
   DECLARE recovering, protected, tagged, covered TEXT;
   DECLARE ends_tagged BOOLEAN;
+  DECLARE executed LONGTEXT;
+  DECLARE polls INT;
   DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN END;
-  SET SESSION autocommit = ON, lock_wait_timeout = 1;
   IF GET_LOCK('tiphys.join_guard', 0) THEN
+    SET SESSION {NO_QUERY_LOGS}, autocommit = ON, lock_wait_timeout = 1;
     SET protected = '';
     WHILE @@global.event_scheduler = 'ON' AND NOT @@global.super_read_only
       AND EXISTS (SELECT COUNT(*) {AS_PRIMARY}) AND ({_GROUP}) = '{{group}}'
       AND ({_INSTALLED}) = '{{comment}}' DO
-      SET recovering = (SELECT COALESCE(GROUP_CONCAT(member_id), '') {_RECOVERING});
+      SET recovering = ({_RECOVERING_IDS});
+      SET executed = @@global.gtid_executed;
       SET tagged = {_TAGGED};
       SET ends_tagged = COALESCE(({LAST_CERTIFIED_SQL}) LIKE '{{group}}:%:%', FALSE);
       SET covered = COALESCE(covered, IF(ends_tagged, '', tagged));
@@ -60,7 +65,13 @@ _BODY = f"""BEGIN
         {STATEMENT};
         SET covered = tagged;
       END IF;
-      DO SLEEP(0.05);
+      SET polls = 0;
+      REPEAT
+        DO SLEEP(0.05);
+        SET polls = polls + 1;
+      UNTIL polls = 20 OR @@global.super_read_only OR tagged <> covered OR protected <> ({_RECOVERING_IDS})
+        OR (executed <> CAST(@@global.gtid_executed AS BINARY) AND tagged <> CAST({_TAGGED} AS BINARY))
+      END REPEAT;
     END WHILE;
   END IF;
 END"""
@@ -68,6 +79,9 @@ END"""
 
 It follows committed transactions, not certified ones. If the statement starts while a tagged transaction is still
 committing, an applier runs the two in parallel, and recovery can still run too far.
+
+The inner loop skips the expensive conditions for up to a second, while the outer one would have nothing to do. They
+are still checked before every write. Only the lock's holder runs SET SESSION, because the general log records that.
 """
 
 _STATE = f"""
@@ -78,7 +92,8 @@ SELECT ({_GROUP}),
   @@global.event_scheduler = 'ON',
   NOT @@global.super_read_only
     AND NOT EXISTS (SELECT 1 FROM performance_schema.threads WHERE name = 'thread/sql/event_scheduler'),
-  @@global.gtid_executed
+  @@global.gtid_executed,
+  EXISTS ({_INSTALLED} AND LOCATE(CAST(({_GROUP}) AS BINARY), event_definition))
 """
 _BUSY = f"""{BACKUP_LOCK_SQL} UNION ALL
 SELECT 1 FROM performance_schema.metadata_locks JOIN performance_schema.threads ON thread_id = owner_thread_id
@@ -96,6 +111,7 @@ class GuardEvent:
         is_current: Whether the event is enabled, and has this release's definition for the member's group.
         is_stalled: Whether the scheduler is on, but has stopped on a writable server. A deadlock can cause that.
         has_tags: Whether the group has committed tagged transactions.
+        guards_group: Whether the event is enabled for the member's group, with the definition of any release.
     """
 
     group: str
@@ -104,20 +120,22 @@ class GuardEvent:
     has_scheduler: bool
     is_stalled: bool
     has_tags: bool
+    guards_group: bool = False
 
 
 def read_guard_event(member: Member, credentials: Credentials, timeout: float = _TIMEOUT_SECONDS) -> GuardEvent:
     with session(
         member.address, SERVER_PORT, credentials, what=member.pod, timeout=timeout, read_timeout=timeout
     ) as connection:
-        query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
-        ((group, comment, exists, has_scheduler, lacks_thread, executed),) = query(connection, _STATE)
+        query(connection, f"SET SESSION {NO_CLIENT_LIMITS}, {NO_QUERY_LOGS}")
+        ((group, comment, exists, has_scheduler, lacks_thread, executed, guards_group),) = query(connection, _STATE)
     if not group:
         raise Temporary(f"{member.pod} has left the group.")
     own_sets = [each for each in str(executed).split(",") if group in each]
     has_tags = any(part[0].isalpha() for each in own_sets for part in each.split(":")[1:])
     is_stalled = bool(has_scheduler and lacks_thread)
-    return GuardEvent(group, bool(exists), comment == _comment(group), bool(has_scheduler), is_stalled, has_tags)
+    is_current = comment == _comment(group)
+    return GuardEvent(group, bool(exists), is_current, bool(has_scheduler), is_stalled, has_tags, bool(guards_group))
 
 
 def reconcile_guard_events(kube: Kube, cluster: str, *, remove: bool = False) -> list[str]:

@@ -40,7 +40,7 @@ def check_join_guard(cluster: Cluster, topology: Topology, credentials: Credenti
         reason = f"The join guard cannot run on {first(stopped)}. The change also starts the application's events."
         advice = submit("set-config", reason, cluster=cluster.name, settings="event_scheduler=ON")
         return [Finding(_CHECK, WARNING, seen, impact, advice=[advice])]
-    missing = [pod for pod, event in events.items() if not event.is_current]
+    missing = [pod for pod, event in events.items() if not event.guards_group]
     if len(missing) == len(events):
         advice = submit("schedule-binlogs-once", f"The join guard of {cluster.name} has not started yet.")
         return [Finding(_CHECK, WARNING, "the join guard is on, but no member runs it yet", impact, advice=[advice])]

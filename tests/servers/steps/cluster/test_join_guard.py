@@ -10,11 +10,11 @@ import pytest
 
 from steps.backups.dumping.watchdog import read_waiters
 from steps.clients.mysql.connection import query, session
-from steps.cluster import join_guard
+from steps.cluster import join_guard, join_guard_event
 from steps.cluster.events.status import read_group_events
 from steps.cluster.health.join_guard import check_join_guard
 from steps.cluster.join_guard import LAST_CERTIFIED_SQL, STATEMENT, guarding_joins
-from steps.cluster.join_guard_event import reconcile_guard_events
+from steps.cluster.join_guard_event import read_guard_event, reconcile_guard_events
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.topology import read_topology
@@ -23,6 +23,7 @@ from steps.core.errors import StepError
 from steps.core.runbook import Declaration, Disruption, declarations
 from steps.orchestration.frame.change import Change, Plan
 from steps.orchestration.rollback.step import roll_back
+from tests.help import PROJECT
 from tests.help.backups.binlogs import sql
 from tests.help.cluster.group_cluster import make_cluster
 from tests.help.mysql.divergence import catch_up, executed, on_secondary, purge, stopped
@@ -238,6 +239,68 @@ def test_check_warns_until_a_cluster_with_tags_is_guarded(kube, group):
         sql(group[1], "SET GLOBAL event_scheduler = OFF")
         assert finding(kube).advice[0].parameters["settings"] == "event_scheduler=ON"
         sql(group[1], "SET GLOBAL event_scheduler = ON")
+
+
+def wait_for_loop(server):
+    """Return the connection ID of the event's loop, once it is polling."""
+    sleeping = "SELECT id FROM performance_schema.processlist WHERE state = 'User sleep'"
+    return eventually(lambda: sql(server, f"{sleeping} AND id = IS_USED_LOCK('tiphys.join_guard')"))
+
+
+@pytest.mark.variation
+@pytest.mark.both_versions
+def test_polling_stays_out_of_the_query_logs(kube, group, capsys):
+    logs = {"log_queries_not_using_indexes": "ON", "long_query_time": 0, "slow_query_log": "ON", "general_log": "ON"}
+    primary = group[0]
+    files = [Path(name) for name in sql(primary, "SELECT @@slow_query_log_file, @@general_log_file")[0]]
+    sql(primary, *(f"SET GLOBAL {name} = {value}" for name, value in logs.items()))
+    try:
+        with with_events(kube), guarding_joins(kube, "demo"):
+            eventually(lambda: "join-guard-started" in capsys.readouterr().err)
+            loop = wait_for_loop(primary)
+            time.sleep(0.5)
+            before = [file.read_text() for file in files]
+            time.sleep(2.5)
+            assert [file.read_text().removeprefix(old) for file, old in zip(files, before, strict=True)] == ["", ""]
+            assert wait_for_loop(primary) == loop
+    finally:
+        sql(primary, *(f"SET GLOBAL {name} = DEFAULT" for name in logs))
+
+
+@pytest.mark.variation
+@pytest.mark.both_versions
+def test_event_reacts_to_a_tagged_transaction_without_its_periodic_check(kube, group, monkeypatch):
+    assert "polls = 20" in join_guard_event._BODY
+    monkeypatch.setattr(join_guard_event, "_BODY", join_guard_event._BODY.replace("polls = 20", "FALSE"))
+    eventually(lambda: sql(group[0], "SELECT IS_FREE_LOCK('tiphys.join_guard')") == [(1,)])
+    with with_events(kube):
+        loop = wait_for_loop(group[0])
+        for _ in range(2):
+            tag(group[0])
+            wait_for_guard(group[0])
+        assert wait_for_loop(group[0]) == loop, "an error has ended the loop"
+    with untagged_writes(group[0], 0):
+        tag(group[0])
+
+
+@pytest.mark.variation
+@pytest.mark.both_versions
+def test_event_of_an_earlier_release_counts_as_a_guard_and_is_replaced(kube, group, monkeypatch):
+    def are_current():
+        return {read_guard_event(member, ROOT).is_current for member in read_topology(kube, "demo").members}
+
+    released = (PROJECT / "tests/data/join-guard-0.5.0.sql").read_text()
+    monkeypatch.setattr(join_guard_event, "_definition", lambda _: released)
+    tag(group[0])
+    with with_events(kube):
+        monkeypatch.undo()
+        earlier = wait_for_loop(group[0])
+        assert are_current() == {False} and finding(kube).severity == "ok"
+        assert reconcile_guard_events(kube, "demo") == []
+        assert are_current() == {True}
+        eventually(lambda: wait_for_loop(group[0]) != earlier)
+        tag(group[0])
+        wait_for_guard(group[0])
 
 
 @pytest.mark.soak
