@@ -10,6 +10,7 @@ import json
 import threading
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -27,6 +28,7 @@ from steps.backups.status.backups import read_backups
 from steps.clients.kube import cordon
 from steps.clients.mysql import _reserved
 from steps.clients.mysql.connection import close, query, session
+from steps.cluster._activity.read import read_group_action
 from steps.cluster.client import Kube
 from steps.cluster.health import read_facts, servers
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, health
@@ -189,6 +191,22 @@ def lagging(world: World) -> Iterator[None]:
 
 
 @contextmanager
+def pending_switch(world: World) -> Iterator[None]:
+    promote = "SELECT group_replication_set_as_primary(@@server_uuid)"
+    primary = world.servers["demo-0"]
+    with ThreadPoolExecutor(1) as pool, closing(primary.connect()) as idle, closing(primary.connect()) as admin:
+        query(idle, "BEGIN")
+        query(idle, "SELECT * FROM sys.sys_config")
+        switch = pool.submit(world.sql, "demo-1", promote)
+        eventually(lambda: read_group_action(admin))
+        yield
+        oldest = "SELECT trx_mysql_thread_id FROM information_schema.innodb_trx ORDER BY trx_started"
+        query(admin, f"KILL {query(admin, oldest)[0][0]}")
+        switch.result()
+    world.sql("demo-0", promote)
+
+
+@contextmanager
 def short_certificate(world: World) -> Iterator[None]:
     folder = world.servers["demo-1"].folder / "data"
     kept = {name: (folder / name).read_bytes() for name in ("server-cert.pem", "server-key.pem", "ca.pem")}
@@ -313,6 +331,7 @@ FAULTS = [
         CRITICAL,
         "demo-1: super_read_only is OFF",
     ),
+    Fault("pending switch", pending_switch, "group action", "group action", WARNING, "is pending (demo-0: "),
     Fault("lag", lagging, "lag", "lag", WARNING, "demo-1 is applying a transaction that is"),
     Fault("table without a key", keyless, "primary keys", "tables", WARNING, "k.heap"),
     Fault(
