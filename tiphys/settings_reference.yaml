@@ -286,6 +286,7 @@
     tiphys.dev/team: A label with the team's namespace, on its objects in the namespace of a shared bus.
     tiphys.dev/given: An annotation of an object with values from the user. Upgrades keep it.
     tiphys.dev/internal: A label that hides a template from users and from external callers.
+    tiphys.dev/local-dump: Marks a scratch cluster whose recovered tables were dumped to a pod's disk.
     tiphys.dev/artifacts: A label of the templates that need an artifact repository.
     tiphys.dev/about: An annotation with a template's full description.
     tiphys.dev/size: An annotation with the key of `resources` that applies to a step.
@@ -301,6 +302,7 @@
     TIPHYS_WORKFLOW: The name of the run.
     TIPHYS_WORKFLOW_STATUS: The run's result, for its notification.
     TIPHYS_TEMPLATE_VERSION: The version that rendered the template. An older step image refuses to run.
+    TIPHYS_OPTIONAL_REPORTS: The step leaves out its reports if the bucket cannot store them.
     TIPHYS_ARTIFACT_FOLDER: The run's folder in the bucket.
     TIPHYS_CAN_ASK: Whether the template can show the approval form.
     TIPHYS_APPROVED_AT: The time of the run's latest approval.

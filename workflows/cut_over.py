@@ -28,7 +28,8 @@ def build() -> WorkflowTemplate:
         parameters=[each for each in parameters if each.name not in ("compared", *_FROM_PREFLIGHT)],
         entrypoint="switch",
     ) as template:
-        preflight, switch = (container(step, size=MOVING) for step in (cut_over_preflight, cut_over))
+        preflight = container(cut_over_preflight, size=MOVING)
+        switch = container(cut_over, size=MOVING, s3=True, s3_needed=False, optional_reports=True)
         approval = approval_of("Stop the source's writes and open the cluster, as the output `summary` describes?")
         with Steps(name="switch"):
             proceeds = call_preflight(cut_over_preflight, preflight, approval)

@@ -34,7 +34,9 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=workflow_parameters([incident_report]),
     ) as template:
-        with_artifact_folder(container(incident_report, timeout="10m", size=READING))
+        with_artifact_folder(
+            container(incident_report, timeout="10m", size=READING, s3=True, s3_needed=False, optional_reports=True)
+        )
         start = container(start_auto_repair, timeout="2m")
         start.service_account_name = "tiphys-alerts"
         with Steps(name="after-report") as hook:

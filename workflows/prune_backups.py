@@ -30,5 +30,5 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=workflow_parameters([prune_backups]),
     ) as template:
-        container(prune_backups, s3=True)
+        container(prune_backups, s3=True, optional_reports=True)
     return template

@@ -33,7 +33,9 @@ def build() -> WorkflowTemplate:
         entrypoint="undo",
     ) as template:
         preflight, apply = (
-            with_artifact_folder(container(step, s3=True, s3_needed=False, backup_key=True, size=MOVING))
+            with_artifact_folder(
+                container(step, s3=True, s3_needed=False, optional_reports=True, backup_key=True, size=MOVING)
+            )
             for step in (undo_preflight, undo_transaction)
         )
         approval = approval_of("Change the rows, as the output `summary` and the report describe?")

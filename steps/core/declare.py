@@ -37,6 +37,8 @@ from typing import Any, Literal, NoReturn
 import click
 
 from steps.core import advice
+from steps.core._caveats import take_caveats
+from steps.core._optional_reports import discard_unstorable_reports, without_report_command, without_reports
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log, set_step
 from steps.core.outputs import printable_outputs, report_unchanged, reporting_unchanged, write_next, write_outputs
@@ -259,22 +261,35 @@ def _run(command: StepCommand, values: dict[str, Any]) -> None:
     set_step(str(command.name))
     started = time.monotonic()
     advice.take_offered()
+    take_caveats()
     log("step-started", **{key: value for key, value in values.items() if "password" not in key})
     try:
         with reporting_unchanged(unless=lambda: command.role != "preflight"):
             _wait_for_rollback(values)
             outputs = None if _stops_for_approval(command, values) else command.call(**values)
     except StepError as error:
-        error.advice = _advice_after(command, values, error)
+        error.outputs, error.advice = _conclude(command, values, error.outputs, error)
         exit_with_error(error, seconds=round(time.monotonic() - started, 3))
     except Exception as error:
         _record_reason(f"{type(error).__name__}: {error}")
         log("step-crashed", error=type(error).__name__, message=str(error))
         traceback.print_exc()
         sys.exit(1)
+    outputs, entries = _conclude(command, values, outputs)
     write_outputs(outputs)
-    write_next(_advice_after(command, values), outputs)
+    write_next(entries, outputs)
     log("step-finished", **{"seconds": round(time.monotonic() - started, 3), **printable_outputs(outputs)})
+
+
+def _conclude(
+    command: StepCommand, values: dict[str, Any], outputs: Any, error: StepError | None = None
+) -> tuple[Any, list[advice.Advice]]:
+    """Return a step's final outputs and advice. Neither refers to a report that cannot be stored."""
+    entries = _advice_after(command, values, error)
+    if discard_unstorable_reports(command.outputs):
+        outputs = without_reports(outputs)
+        entries = [without_report_command(each, values.get("namespace", "")) for each in entries]
+    return outputs, [*entries, *take_caveats()]
 
 
 def _advice_after(command: StepCommand, values: dict[str, Any], error: StepError | None = None) -> list[advice.Advice]:

@@ -28,7 +28,7 @@ from steps.backups import encryption
 from steps.backups.physical.seeding import access
 from steps.clients.mysql.tls import SETTING, VARIABLE
 from steps.clients.s3 import settings as s3_settings
-from steps.core import template_version
+from steps.core import _optional_reports, template_version
 from steps.core.declare import INPUTS, StepCommand
 from steps.core.outputs import OUTPUTS, UNCHANGED
 from workflows.building import sizes
@@ -83,6 +83,7 @@ def container(
     image: str = IMAGE,
     program: Sequence[str] = (),
     evictable: bool = False,
+    optional_reports: bool = False,
 ) -> Container:
     """Return a step's container template, with inputs, arguments and outputs taken from the command.
 
@@ -97,6 +98,7 @@ def container(
         program: Command line that starts a custom step. The default is `step NAME`, which runs a built-in step.
         evictable: Whether Karpenter and the cluster autoscaler may evict the pod to remove its node. Set it for a step
             that never ends or that runs every few minutes.
+        optional_reports: Whether the step leaves out its artifacts if the bucket cannot store them. This needs `s3`.
     """
     name = str(command.name)
     arguments = [f"--{p.name}={{{{inputs.parameters.{p.name}}}}}" for p in command.parameters]
@@ -111,6 +113,8 @@ def container(
             _variable(each.name, each.origin, each.key, needed=each.needed and s3_needed)
             for each in s3_settings.VARIABLES
         ]
+    if optional_reports:
+        environment.append(EnvVar(name=_optional_reports.VARIABLE, value="true"))
     if backup_key:
         environment += [_variable(name, encryption.SECRET, key) for name, key in encryption.VARIABLES.items()]
         environment.append(_variable(access.VARIABLE, s3_settings.CONFIG_MAP, access.SETTING))

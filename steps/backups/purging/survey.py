@@ -11,6 +11,7 @@ from steps.backups.purging.plan import CLUSTER_SET, UNREACHABLE, LogFile, Member
 from steps.backups.purging.volume import Listing, LogVolume
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3._time_limits import short_time_limits
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import ClusterSet, read_cluster_set
@@ -120,6 +121,7 @@ def _server_reader(server: Server, repair: str) -> Reader:
     return Reader(server.pod, None, explanation, UNREACHABLE)
 
 
+@short_time_limits()
 def _archived(cluster: Cluster) -> GtidSet | None:
     """Return the transactions that the archiver will not request again, or None if it has no current history."""
     with closing(Bucket.from_environment()) as bucket:

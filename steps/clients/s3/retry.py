@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from http import HTTPStatus
 from typing import TypeVar
 
+from steps.clients.s3._time_limits import time_limits
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 
@@ -27,6 +28,8 @@ _RETRYABLE = frozenset(
     }
 )
 _RETRYABLE_STATUS = frozenset({408, 425, 429, 500, 502, 503, 504, 509})
+_OVER_QUOTA = ("XMinioAdminBucketQuotaExceeded", "QuotaExceeded")
+"""The codes of MinIO (status 400) and Ceph (status 403). A server whose disk is full answers with status 507."""
 _DENIED = ("AccessDenied", "403")
 _ROLE_HINT = "If no access key is set, check the role of the pod's ServiceAccount."
 _PERMISSIONS_HINT = "Grant the access key the bucket permissions listed in docs/s3.md (list, read, write, delete)."
@@ -105,7 +108,7 @@ def translate_errors(action: str, bucket: str) -> Iterator[None]:
         status = int(error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0) or 0)
         if code in ("NoSuchKey", "404"):
             raise ObjectNotFound(f"{prefix}{error}") from error
-        if status == HTTPStatus.INSUFFICIENT_STORAGE:
+        if status == HTTPStatus.INSUFFICIENT_STORAGE or code in _OVER_QUOTA:
             raise StorageFull(f"{prefix}{error}") from error
         if code in _RETRYABLE or status in _RETRYABLE_STATUS or (code.isdigit() and int(code) in _RETRYABLE_STATUS):
             raise Temporary(f"{prefix}{error}") from error
@@ -142,17 +145,20 @@ def with_retries(action: str, bucket: str, act: Callable[[], _T]) -> _T:
         act: Function that sends the request. It must be safe to repeat.
 
     Raises:
+        StorageFull: The bucket has no room. The request is not retried.
         Temporary: The last attempt also failed with a temporary error.
         StepError: A permanent error occurred (see `translate_errors`).
     """
+    deadline = time.monotonic() + time_limits().retries
     for attempt, wait in enumerate((*BACKOFF_SECONDS, None), 1):
         try:
             with translate_errors(action, bucket):
                 return act()
+        except StorageFull:
+            raise
         except Temporary as error:
-            if wait is None:
-                error_class = StorageFull if isinstance(error, StorageFull) else Temporary
-                raise error_class(f"{error} (tried {attempt} times)") from error
+            if wait is None or time.monotonic() + wait > deadline:
+                raise Temporary(f"{error} (tried {attempt} times)") from error
             backoff(action, wait, attempt, error)
     raise AssertionError("the last attempt raises")
 

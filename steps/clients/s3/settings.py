@@ -22,6 +22,7 @@ from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
 from steps.clients.loopback import is_loopback
+from steps.clients.s3._time_limits import time_limits
 from steps.clients.s3.prefix import parse_prefix
 from steps.core.errors import BadParameters
 
@@ -155,12 +156,13 @@ class Settings:
 
         path_style = bool(self.endpoint) if self.path_style is None else self.path_style
         style = "path" if path_style else "auto" if self.path_style is None else "virtual"
+        timeout = min(self.timeout, time_limits().response)
         config = Config(
             s3={"addressing_style": style},
             retries={"mode": "standard", "total_max_attempts": 1},
             # urllib3 also applies the connect timeout to sending each block of a request body.
-            connect_timeout=min(self.timeout, 15.0),
-            read_timeout=self.timeout,
+            connect_timeout=min(timeout, 15.0),
+            read_timeout=timeout,
             max_pool_connections=connections,
             # Bypass proxies for loopback addresses.
             proxies={} if is_loopback(self.endpoint or "") else None,

@@ -15,6 +15,7 @@ from steps.clients.kube.pods import name_of
 from steps.clients.kube.quantities import amount
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.kube.workflows import suspended_nodes
+from steps.clients.s3._time_limits import short_time_limits
 from steps.cluster import client
 from steps.cluster.health.finding import CRITICAL
 from steps.cluster.health.outage import OVERDUE_MINUTES
@@ -85,6 +86,7 @@ class AutoRepair:
                 return self._end("stopped", f"The automatic repair stopped, because {why}.", *advice)
             self._start(entry)
 
+    @short_time_limits()
     def _lasting_advice(self) -> list[Advice]:
         """Check the cluster until it has had time to recover by itself. Return nothing if it has no incident."""
         options = self.options

@@ -7,6 +7,7 @@ import time
 
 from steps.backups.status.backups import BackupStatus, backup_status, read_backups
 from steps.backups.status.max_age import read_backup_limit
+from steps.clients.s3._time_limits import short_time_limits
 from steps.cluster import client
 from steps.cluster.health.declared import judge_missing
 from steps.cluster.health.finding import CRITICAL
@@ -43,14 +44,16 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     by_name = {item.name: item for item in resources if SCRATCH_LABEL not in item.labels}
     if not by_name:
         log("clusters-not-found", namespace=namespace)
-    backups = read_backups(resources)
+    with short_time_limits():
+        backups = read_backups(resources)
     missing = [*judge_missing(declarations, existing), *triggers.check(kube, os.environ.get("TIPHYS_WORKFLOW", ""))]
     for name, finding in missing:
         log_finding(name, finding)
     checked, refusals, errors, unchecked = [], list[str](), list[StepError](), dict[str, BackupStatus]()
     for name, resource in by_name.items():
         try:
-            checked.append(log_findings(examine(kube, name, backups)))
+            with short_time_limits():
+                checked.append(log_findings(examine(kube, name, backups)))
             notice_new_primary(kube, checked[-1].inspection.facts.topology)
             start_after_check(kube, resource, checked[-1])
         except StepError as error:  # An error such as a missing Secret must not prevent checking the other clusters.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from steps.backups.status.backups import read_backups
+from steps.clients.s3._time_limits import short_time_limits
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.health.declared import suggest_protection
@@ -36,6 +37,7 @@ def check_cluster(namespace: str, cluster: str, fail_on: str, print_json: bool) 
     return write_reports([check_one(kube, cluster)], fail_on, print_json, started=started)
 
 
+@short_time_limits()
 def check_one(kube: Kube, cluster: str) -> CheckedCluster:
     resource = with_declared(kube, kube.cluster(cluster))
     for suggestion in suggest_protection(resource):

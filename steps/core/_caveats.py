@@ -1,0 +1,22 @@
+"""Warnings that belong in a step's result. They are added to the output `next`, and replace no other advice."""
+
+from steps.core.advice import Advice
+from steps.core.log import log
+
+_caveats: list[Advice] = []
+
+
+def add_caveat(caveat: Advice, cause: Exception) -> None:
+    """Log a warning with its cause, and keep it for the result. Repetitions are ignored."""
+    if caveat not in _caveats:
+        _caveats.append(caveat)
+        log("warning-given", message=caveat.reason, cause=str(cause))
+
+
+def take_caveats() -> list[Advice]:
+    """Return and forget the caveats, with one entry for each action."""
+    reasons: dict[str, list[str]] = {}
+    for caveat in _caveats:
+        reasons.setdefault(caveat.manual, []).append(caveat.reason)
+    _caveats.clear()
+    return [Advice(manual=action, reason=" ".join(texts)) for action, texts in reasons.items()]
