@@ -5,7 +5,8 @@ needs all transactions after its backup, so only the oldest pieces are deleted. 
 backup, which keeps both the backup and the pieces after it.
 
 Before anything is deleted, a single write to S3 records what will be removed. Readers therefore never see a partly
-deleted archive, and the next run can finish an interrupted removal.
+deleted archive, and the next run can finish an interrupted removal. If the bucket is too full for that write, only the
+binlog files and bundles are deleted. The manifests keep the archive valid, and a later run removes them.
 
 An archiver that is killed before it writes a manifest leaves an orphaned file. Pruning does not search for such files,
 because that search would get slower as the archive grows. An orphaned file is deleted together with the piece of the
@@ -14,7 +15,7 @@ same number.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
@@ -24,10 +25,11 @@ from steps.backups.binlogs.archive.layout import HISTORY, START, STATUS, Archive
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.catalog.listing import BACKUP_NAME, Backup, Catalog, read_catalog
 from steps.backups.dump_format import layout
+from steps.clients.s3._refusals import optional_write
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.folders import FOLDER as BACKUPS_FOLDER
 from steps.clients.s3.inventory import StoredObject, abort_upload, delete_objects, list_objects, list_uploads
-from steps.clients.s3.retry import ObjectUnreadable
+from steps.clients.s3.retry import ObjectUnreadable, StorageFull
 from steps.core.log import Progress, log, progress
 from steps.runbooks.prune_backups.ownership import Ownership
 from steps.runbooks.prune_backups.pieces import PieceSearch, objects_of_history, objects_of_pieces
@@ -182,18 +184,29 @@ class _Pruner:
             start = kept
         if start <= deleted_before:
             return
-        if not self._dry_run:
-            archive.save_start(start, deleted_before)
+        is_recorded = self._record(lambda: archive.save_start(start, deleted_before))
         expected = 2 * ((start - search.start.piece) or (start - deleted_before))
 
         def delete_pieces(layer: Bucket) -> None:
             # Outside the bucket's key prefix, start at the first binlog piece, as S3 may have denied earlier deletions.
             numbers = range(0 if layer is self._bucket.unprefixed else deleted_before, start)
-            self._delete(layer, objects_of_pieces(replace(archive, bucket=layer), numbers), expected)
+            objects = objects_of_pieces(replace(archive, bucket=layer), numbers)
+            self._delete(layer, objects if is_recorded else self._without_manifests(objects), expected)
 
         archive.bucket.each_layer(self._prefix, delete_pieces, "removed")
-        if not self._dry_run:
-            archive.save_start(start, start)
+        if is_recorded:
+            self._record(lambda: archive.save_start(start, start))
+
+    def _record(self, write: Callable[[], None]) -> bool:
+        """Call `write` unless this is a dry run. Return False if the bucket is full."""
+        with optional_write("The archive may list deleted binlogs until it is pruned again.", (StorageFull,)):
+            if not self._dry_run:
+                write()
+            return True
+        return False
+
+    def _without_manifests(self, objects: Iterable[StoredObject]) -> Iterator[StoredObject]:
+        return (stored for stored in objects if not stored.key.startswith(f"{self._prefix}pieces/"))
 
     def _is_silent(self, search: PieceSearch) -> bool:
         keys = (self._prefix + STATUS, search.archive.manifest_key(search.last_number))
@@ -206,8 +219,9 @@ class _Pruner:
 
     def _remove_all(self, layer: Bucket, expected: int = 0) -> None:
         self._result.reason = "no cluster writes this history any more, and it has no backup to replay on"
-        if not self._dry_run:
-            layer.put(self._prefix + TOMBSTONE, b"")
+        if not self._record(lambda: layer.put(self._prefix + TOMBSTONE, b"")):
+            self._delete(layer, self._without_manifests(objects_of_history(layer, self._prefix)), expected)
+            return
         for name in (HISTORY, STATUS, START):
             self._delete_counted(layer, list_objects(layer, self._prefix + name))
         self._abort_uploads(layer)

@@ -4,10 +4,14 @@ The order of deletion ensures that an interruption never leaves a partial backup
 ``tiphys.json`` to ``removing/NAME``, deletes ``tiphys.json``, checks again for readers, and then deletes the remaining
 objects. The next run finishes any interrupted deletion, also if it belongs to an earlier release. A base therefore
 keeps its ``tiphys.json`` until it is certain that no differential needs it.
+
+A full bucket has no room for the copy. An interrupted deletion then leaves an unfinished backup, which a later run
+deletes like any other.
 """
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from steps.backups.catalog.bases import dependents_of
@@ -17,9 +21,10 @@ from steps.backups.catalog.listing import HEAD_BYTES, OPERATOR_REQUESTS, Unfinis
 from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.catalog.retention import Decision, RetentionRules
 from steps.backups.dump_format.layout import DONE, INSTANCE, InvalidDump, backup_prefix
+from steps.clients.s3._refusals import optional_write
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.inventory import OpenUpload, abort_upload, delete_objects, server_time
-from steps.clients.s3.retry import ObjectUnreadable
+from steps.clients.s3.retry import ObjectUnreadable, StorageFull
 from steps.core.log import log
 from steps.core.timestamps import require_time
 from steps.runbooks.prune_backups.ownership import Ownership
@@ -72,7 +77,8 @@ def apply(bucket: Bucket, plan: PrunePlan) -> list[str]:
         Temporary: S3 is unavailable. Call this function again to resume.
     """
     for key, content in plan.records.items():
-        bucket.put(key, content)
+        with optional_write("This run's retention rules and adoptions were not recorded.", (StorageFull,)):
+            bucket.put(key, content)
     bases_last = sorted(plan.removed, key=lambda name: name in plan.bases)
     kept = [name for name in bases_last if not remove(bucket, name, unprefixed=name in plan.unprefixed)]
     kept += [leftover.name for leftover in plan.leftovers if not _remove_leftover(bucket, leftover)]
@@ -128,17 +134,24 @@ def _remove(bucket: Bucket, layer: Bucket, name: str) -> bool:
     except ObjectUnreadable as error:
         log("removal-skipped", what=f"{name}: {error}")
         return False
-    layer.put(marker, content)
+    with suppress(StorageFull):
+        layer.put(marker, content)
     if head_of(content[:HEAD_BYTES]).get("baseReason") and _is_needed_base(bucket, name):
         layer.delete(marker)
         return False
     layer.delete(manifest)
     if _is_being_read(bucket, name):
-        layer.put(manifest, content)
-        layer.delete(marker)
+        _put_back(layer, name, content)
         return False
     _remove_rest(layer, name)
     return True
+
+
+def _put_back(layer: Bucket, name: str, manifest: bytes) -> None:
+    """Cancel the deletion of a backup that has a new reader."""
+    with optional_write(f"{name} is no longer listed, but its files are kept while it is read.", (StorageFull,)):
+        layer.put(backup_prefix(name) + MANIFEST, manifest)
+        layer.delete(f"{REMOVING}/{name}")
 
 
 def _remove_rest(bucket: Bucket, name: str) -> None:
@@ -160,7 +173,8 @@ def _is_needed_base(bucket: Bucket, name: str) -> bool:
     dependents = [each for base in catalog.backups if base.name == name for each in dependents_of(catalog, base)]
     if dependents:
         log("backup-kept", backup=name, because=[f"base of {', '.join(dependents)}"])
-    return bool(dependents) or name in catalog.unreadable
+    # If the bucket had no room for the marker, a differential may have started while the catalog was read.
+    return bool(dependents) or name in catalog.unreadable or _is_being_read(bucket, name)
 
 
 def _is_being_read(bucket: Bucket, name: str) -> bool:
@@ -211,7 +225,6 @@ def _finish_removals(bucket: Bucket, layer: Bucket, cluster: str, namespace: str
             # The backup's manifest still exists, so the interrupted prune run deleted nothing. Cancel the deletion.
             layer.delete(marker)
         elif _is_whole(layer, name, content) and _is_being_read(bucket, name):
-            layer.put(backup_prefix(name) + MANIFEST, content)
-            layer.delete(marker)
+            _put_back(layer, name, content)
         else:
             _remove_rest(layer, name)

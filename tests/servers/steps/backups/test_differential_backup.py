@@ -20,6 +20,7 @@ from steps.backups.physical.stored import PhysicalBackup
 from steps.backups.physical.unpack import unpack
 from steps.backups.scratch.records import VerificationRequest, now
 from steps.backups.status.backups import backup_status, judge_backups
+from steps.clients.s3.retry import StorageFull
 from steps.cluster.resource import Cluster
 from steps.core.errors import StepError
 from steps.runbooks.backup import base_choice
@@ -203,6 +204,19 @@ def test_base_survives_a_differential_that_starts_after_the_plan_of_a_pruning(bu
             interrupt_after(patch, bucket, requests)
             apply(bucket, plan)
         assert base.name in listed(bucket)
+
+
+@pytest.mark.variation
+def test_base_survives_an_outdated_plan_in_a_full_bucket(bucket, monkeypatch):
+    def refuse(*_):
+        raise StorageFull("full")
+
+    base = take_next(bucket, SOURCE)
+    take_next(bucket, SOURCE, differential=False)
+    plan = make_plan(bucket, read_catalog(bucket), CLUSTER, "tiphys", RetentionRules(1, 0, 0, 0))
+    take_next(bucket, SOURCE)
+    monkeypatch.setattr(bucket, "put", refuse)
+    assert apply(bucket, plan) == [base.name] and base.name in listed(bucket)
 
 
 @pytest.mark.variation
