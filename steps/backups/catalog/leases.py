@@ -3,6 +3,9 @@
 Each reader periodically rewrites an object outside the backup's folder (``readers/NAME/…``). A reader writes its lease
 and then checks that the backup exists. Pruning deletes ``tiphys.json`` and then checks for leases. In any interleaving,
 either the reader sees the deletion or pruning sees the lease.
+
+A recovery continues without a lease if the bucket refuses writes. It fails if pruning then deletes one of its files,
+but loses nothing, because it replaces live tables only after it has loaded and verified all rows.
 """
 
 from __future__ import annotations
@@ -14,9 +17,10 @@ import secrets
 import socket
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from datetime import datetime, timedelta
 
+from steps.clients.s3._refusals import optional_write
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_objects
 from steps.core.errors import Refused, StepError
@@ -44,6 +48,7 @@ def read_lease(
     lingers: bool = False,
     beat_seconds: float = RENEW_SECONDS,
     resumable: bool = True,
+    required: bool = True,
 ) -> Iterator[None]:
     """Protect a backup from deletion while the block runs.
 
@@ -57,6 +62,7 @@ def read_lease(
             left such a lease, it is renewed in any case.
         beat_seconds: Interval between renewals.
         resumable: Whether a failure holds the backup for `HELD_FOR`. A refusal never does, nor does a lingering lease.
+        required: If false, a full or read-only bucket causes only a warning, and each renewal tries again.
 
     Raises:
         Temporary: S3 is unavailable when the lease is first written. Failed renewals are logged and retried.
@@ -65,13 +71,13 @@ def read_lease(
     earlier = bucket.own.keys(stem)
     is_kept = lingers or stem + "lingers" in earlier
     key = stem + ("lingers" if is_kept else f"{os.getpid()}-{secrets.token_hex(4)}")
-    bucket.put(key, content)
+    _write(bucket, name, key, content, required)
     ended = threading.Event()
 
     def renew() -> None:
         while not ended.wait(beat_seconds):
             try:
-                bucket.put(key, content)
+                _write(bucket, name, key, content, required)
             except StepError as error:
                 log("lease-not-renewed", backup=name, why=str(error))
 
@@ -96,10 +102,16 @@ def read_lease(
                 bucket.delete(key)
 
 
-def hold_backup(bucket: Bucket, name: str, run: str) -> None:
+def hold_backup(bucket: Bucket, name: str, run: str, *, required: bool = True) -> None:
     """Protect a backup for `HELD_FOR`, or until a `read_lease` block of the same run succeeds."""
     stem, content = _lease(name, run)
-    bucket.put(stem + "held", content)
+    _write(bucket, name, stem + "held", content, required)
+
+
+def _write(bucket: Bucket, name: str, key: str, content: bytes, required: bool) -> None:
+    warning = f"The lease on {name} was not written, so pruning could delete that backup while it is read."
+    with nullcontext() if required else optional_write(warning):
+        bucket.put(key, content)
 
 
 def _lease(name: str, run: str) -> tuple[str, bytes]:

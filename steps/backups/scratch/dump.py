@@ -12,7 +12,7 @@ from typing import ClassVar
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
 from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.dump_format.server_schema import Selection
-from steps.backups.dump_format.source import S3Source
+from steps.backups.dump_format.source import S3Source, Source
 from steps.backups.dumping.dump import DumpOptions, write_dump
 from steps.backups.dumping.memory import BYTES_PER_CHUNK, MEMORY_MIB, plan_memory
 from steps.backups.dumping.snapshot import Snapshot, take_snapshot
@@ -41,7 +41,7 @@ class RunDump:
         return f"runs/{self.workflow}/{self.runbook}.{self.namespace}/"
 
     @property
-    def source(self) -> S3Source:
+    def source(self) -> Source:
         return S3Source(self.bucket, self.prefix)
 
     @property

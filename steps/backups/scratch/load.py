@@ -51,7 +51,7 @@ def clone_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> None
     """Create the scratch cluster from a physical backup, or continue an earlier attempt."""
     started = time.monotonic()
     bucket = Bucket.from_environment(connections=16)
-    with closing(bucket), read_lease(bucket, order.backup, order.run, lingers=True):
+    with closing(bucket), read_lease(bucket, order.backup, order.run, lingers=True, required=False):
         backup = open_backup(bucket, order.backup)
 
         def build() -> tuple[Object, Object]:

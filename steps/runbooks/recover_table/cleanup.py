@@ -5,16 +5,16 @@ The exit handler calls this. If the workflow was terminated, which skips the exi
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import closing
+from dataclasses import replace
 
 from steps.backups.dump_format.metadata import read_plan
-from steps.backups.loading import state as restore_state
-from steps.backups.loading.load import LOCK_SECONDS, restore_from
+from steps.backups.loading.load import restore_from
 from steps.backups.loading.primary import wait_for_primary
 from steps.backups.loading.rows import Target
 from steps.backups.scratch import cluster as scratch_cluster
-from steps.backups.swap.replace import Hooks, discard
-from steps.clients.mysql.connection import query, quoted
+from steps.backups.swap.replace import Hooks
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.client import Kube
@@ -22,12 +22,10 @@ from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.options import RunOptions
-from steps.cluster.restores.scope import read_existing_objects
-from steps.cluster.restores.state import ENDED_PHASES, LOCK, REPLACE_PHASES, ROLLED_BACK, Restore, read_restores
 from steps.core.declare import step
-from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.runbooks.recover_table import cleanup
+from steps.runbooks.recover_table._interruptions import drop_unfinished, had_local_dump
 from steps.runbooks.recover_table.transfer import TemporaryDump
 
 REAP_SECONDS = 60.0
@@ -50,49 +48,38 @@ def recover_remove(options: RunOptions) -> None:
 def clean_up(kube: Kube, cluster: str, workflow: str, seconds: float = scratch_cluster.REMOVE_SECONDS) -> None:
     """Clean up after a recover-table run.
 
-    The scratch cluster is removed even if the live cluster or the bucket is unavailable.
+    The scratch cluster is removed even if the live cluster or the bucket is unavailable, unless it has the only copy of
+    the definitions that an interrupted swap needs.
     """
+
+    def primary(name: str) -> Target:
+        credentials = root_credentials(kube, kube.cluster(name))
+        return Target(wait_for_primary(kube, name, credentials, seconds), credentials)
+
+    scratch = scratch_cluster.scratch_name(cluster, workflow)
+    needs_scratch = had_local_dump(kube, scratch)
     try:
         with closing(Bucket.from_environment()) as bucket:
             dump = TemporaryDump(bucket, kube.namespace, workflow)
-            # If the temporary dump is incomplete, nothing was loaded into the live cluster, so skip its cleanup.
-            if dump.is_complete() and (resource := kube.find_cluster(cluster)):
-                credentials = root_credentials(kube, resource)
-                settle(Target(wait_for_primary(kube, cluster, credentials, seconds), credentials), dump)
+            may_have_loaded = needs_scratch or dump.is_complete()
+            if may_have_loaded and kube.find_cluster(cluster):
+                settle(primary(cluster), dump, lambda: primary(scratch))
+            needs_scratch = False
             dump.delete()
     finally:
-        scratch_cluster.remove(kube, scratch_cluster.scratch_name(cluster, workflow), workflow, seconds)
+        if not needs_scratch:
+            scratch_cluster.remove(kube, scratch, workflow, seconds)
 
 
-def settle(live: Target, dump: TemporaryDump) -> None:
-    """Drop the partly loaded tables of an interrupted run. If the run already swapped them in, finish the swap."""
-    with live.session() as connection:
+def settle(live: Target, dump: TemporaryDump, find_scratch: Callable[[], Target] | None = None) -> None:
+    """Drop the partly loaded tables of an interrupted run. If the run already swapped them in, finish the swap.
 
-        def unfinished() -> list[Restore]:
-            return [
-                state
-                for state in read_restores(connection)
-                if state.workflow.startswith(f"{dump.workflow}/") and state.phase not in ENDED_PHASES
-            ]
-
-        if unfinished() and not query(connection, "SELECT GET_LOCK(%s, %s)", [LOCK, LOCK_SECONDS])[0][0]:
-            raise Temporary("A restore is still running on the cluster. The cleanup will be retried later.")
-        swapped = []
-        for state in unfinished():
-            with restore_state.local_infile(connection, state):
-                pass  # The context manager disables `local_infile` on exit, in case a killed load left it enabled.
-            if restore_state.is_swapped(state, read_existing_objects(connection)):
-                swapped.append(state)
-                continue
-            if state.phase in REPLACE_PHASES:
-                discard(connection, live, state)
-            else:
-                for schema in sorted({schema for schema, _ in state.scope.tables}):
-                    query(connection, f"DROP SCHEMA IF EXISTS {quoted(schema)}")
-                    log("change-undone", what=f"dropped the unfinished schema {schema}")
-            restore_state.enter_phase(connection, state, ROLLED_BACK)
-        query(connection, "DO RELEASE_LOCK(%s)", [LOCK])
-    for state in swapped:
+    Args:
+        find_scratch: Returns the scratch server, from which a lost dump is written again.
+    """
+    for state in drop_unfinished(live, dump.workflow):
+        if find_scratch and not dump.is_complete():
+            dump.write_names(find_scratch(), sorted(state.scope.tables))
         plan = read_plan(dump.source, tables=sorted(state.scope.tables))
         restore_from(
             dump.source,
@@ -101,7 +88,7 @@ def settle(live: Target, dump: TemporaryDump) -> None:
             only=[],
             replace=True,
             workflow=state.workflow,
-            plan=plan,
+            plan=replace(plan, fingerprint=state.fingerprint),
             hooks=Hooks(),
         )
         log(

@@ -58,6 +58,7 @@ from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import poll
 from steps.core.termination import fail_on_sigterm
 from steps.runbooks.recover_table import report
+from steps.runbooks.recover_table._interruptions import LOCAL_DUMP, drop_unfinished, had_local_dump
 from steps.runbooks.recover_table.losses import approval_scope, lost_columns, lost_statements
 from steps.runbooks.recover_table.plan import (
     EMOJI_ADVICE,
@@ -209,7 +210,7 @@ def recover_table(options: RecoverTableOptions) -> RecoverTableOutputs:
         closing(Bucket.from_environment()) as bucket,
         fail_on_sigterm(),
         redacted_errors(),
-        read_lease(bucket, planned.backup, workflow),
+        read_lease(bucket, planned.backup, workflow, required=False),
     ):
         transfer = _recover_on_scratch(kube, bucket, options, planned, target)
 
@@ -270,7 +271,7 @@ def _find_plan(kube: Kube, bucket: Bucket, cluster: str, backup: str, target: Re
 
 def _hold(bucket: Bucket, backup: str, workflow: str) -> None:
     """Protect the backup from pruning while the run waits for its approval and its next step."""
-    hold_backup(bucket, backup, workflow)
+    hold_backup(bucket, backup, workflow, required=False)
     if not bucket.keys(backup_prefix(backup) + MANIFEST):
         raise Temporary(f"{backup} was pruned while the recovery was planned. Run recover-table again.")
 
@@ -327,7 +328,12 @@ def _recover_on_scratch(
         )
     scratch = find_primary(kube, name)
     if not dumped:
+        if had_local_dump(kube, name):
+            # A new dump may have other chunks, so the load of the lost one cannot be resumed.
+            drop_unfinished(find_primary(kube, cluster), workflow)
         dump.write(scratch, cluster, request)
+        if dump.is_local:
+            kube.annotate(client.CLUSTERS, name, {LOCAL_DUMP: "true"})
     return Transfer(request, plan, backup, scratch, dump)
 
 

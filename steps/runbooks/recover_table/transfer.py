@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+import hashlib
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
@@ -12,13 +13,18 @@ from steps.backups.comparison.inventory import read_inventory
 from steps.backups.dump_format.metadata import RestorePlan, read_plan
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source import FolderSource, Source
 from steps.backups.loading.load import RestoreOutputs, restore_from
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import Target
+from steps.backups.scratch._folder_bucket import FolderBucket
 from steps.backups.scratch.dump import RunDump
 from steps.backups.swap.replace import Hooks
 from steps.backups.swap.staging import TemporaryNames, relocated_plan
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.tokens import Name
+from steps.clients.s3._refusals import optional_write
+from steps.clients.s3.retry import ObjectUnreadable
 from steps.cluster.restores.state import Restore
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -30,15 +36,49 @@ from steps.runbooks.recover_table.request import NAME, Request
 PARALLEL = 4
 
 
-class TemporaryDump(RunDump):
+class _LocalDump(RunDump):
     runbook = NAME
 
+    def delete(self) -> None:
+        """Do nothing, because a `FolderBucket` starts empty and deletes itself."""
+
+
+class TemporaryDump(RunDump):
+    """The dump of the recovered tables. It is written to the pod's disk if the bucket is full or read-only."""
+
+    runbook = NAME
+    _local: FolderBucket | None = None
+
+    @property
+    def is_local(self) -> bool:
+        return self._local is not None
+
+    @property
+    def source(self) -> Source:
+        return FolderSource(self._local.folder / self.prefix) if self._local else super().source
+
     def write(self, scratch: Target, cluster: str, request: Request) -> None:
-        self.write_tables(scratch, _selection(request), cluster)
+        self.write_names(scratch, request.tables, cluster)
+
+    def write_names(self, scratch: Target, tables: Iterable[tuple[str, str]], cluster: str = "") -> None:
+        selection = _selection(tables)
+        with optional_write("The temporary dump used the pod's disk instead of the bucket."):
+            self.write_tables(scratch, selection, cluster)
+            return
+        self._local = FolderBucket()
+        _LocalDump(self._local, self.namespace, self.workflow).write_tables(scratch, selection, cluster)
+
+    def delete(self) -> None:
+        try:
+            super().delete()
+        except ObjectUnreadable:
+            # Read-only keys are denied a deletion even if there is nothing to delete.
+            if self.bucket.keys(self.prefix):
+                raise
 
 
-def _selection(request: Request) -> Selection:
-    return Selection(include=tuple(map(str, request.tables)), exclude_users=("*",))
+def _selection(tables: Iterable[tuple[str, str]]) -> Selection:
+    return Selection(include=tuple(str(Name(*table)) for table in tables), exclude_users=("*",))
 
 
 @dataclass(frozen=True)
@@ -56,7 +96,10 @@ class Transfer:
     dump: TemporaryDump
 
     def read_plan(self) -> RestorePlan:
-        return read_plan(self.dump.source, tables=self.request.tables)
+        plan = read_plan(self.dump.source, tables=self.request.tables)
+        # All dumps of one run have the same content, so a new one can finish the swap of one that was lost.
+        label = self.request.label(self.dump.workflow)
+        return replace(plan, fingerprint=hashlib.sha256(label.encode()).hexdigest())
 
     def to_side_schemas(self, live: Target) -> RestoreOutputs:
         """Load the recovered tables into new schemas, leaving out triggers and foreign keys to unrecovered tables."""
@@ -99,7 +142,7 @@ class Transfer:
                 return connections
 
             readers = connect(self.scratch, "START TRANSACTION READ ONLY")
-            inventory = read_inventory(readers[0], _selection(self.request))
+            inventory = read_inventory(readers[0], _selection(self.request.tables))
             typed = self.read_plan().json_types
             tables = [inventory.rows_of(name, typed) for name in inventory.tables if name[1:] in self.request.tables]
             rows = sum(table.rows for table in inventory.tables.values())

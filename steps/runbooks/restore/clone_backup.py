@@ -54,7 +54,11 @@ def clone_backup(options: NewClusterOptions) -> None:
     """
     cluster, backup = options.cluster, options.backup
     kube, run = client.connect(options.namespace), os.environ.get("TIPHYS_WORKFLOW", "")
-    with closing(Bucket.from_environment(connections=16)) as bucket, fail_on_sigterm(), read_lease(bucket, backup, run):
+    with (
+        closing(Bucket.from_environment(connections=16)) as bucket,
+        fail_on_sigterm(),
+        read_lease(bucket, backup, run, required=False),
+    ):
         opened = open_backup(bucket, backup)
 
         def build() -> tuple[Cluster, Object]:

@@ -194,14 +194,14 @@ def _split_names(text: str | None) -> list[str]:
 
 def reserve_backup(bucket: Bucket, name: str, run: str) -> None:
     """Take a lease that lasts until it expires, or until the same run has restored the backup."""
-    with read_lease(bucket, name, run, lingers=True):
+    with read_lease(bucket, name, run, lingers=True, required=False):
         pass
 
 
 @contextmanager
 def restore_lease(bucket: Bucket, name: str, run: str) -> Iterator[None]:
     """Hold a lease during a restore. If the restore succeeds, also remove the lease of `reserve_backup`."""
-    with read_lease(bucket, name, run):
+    with read_lease(bucket, name, run, required=False):
         yield
     with suppress(StepError):
         bucket.delete(f"{FOLDER}/{name}/{run}.lingers")

@@ -91,7 +91,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         )
         self.cloned = unfinished_backup(self.resource, self.workflow)
         # Only find-backup's lease ends with the restore. verify-backup, which also calls this step, needs its own.
-        self.lease = request.restore_lease if options.chosen else read_lease
+        self.lease = request.restore_lease if options.chosen else partial(read_lease, required=False)
 
     def primary(self) -> Target:
         return find_primary(self.kube, self.cluster)

@@ -80,7 +80,7 @@ class Derivation:
             tables = join_names(sorted(map(str, self._tables)))
             message = f"The server did not log cascades. A scratch server now recovers {tables} from {backup}."
             log("warning-given", message=message)
-            with read_lease(scratch.bucket, backup, self._request.workflow, resumable=False):
+            with read_lease(scratch.bucket, backup, self._request.workflow, resumable=False, required=False):
                 target, recovery, script = self._restore(scratch, plan.recovery)
             self._replay(target, replace(plan, recovery=recovery), script)
         except (Temporary, CannotDerive):

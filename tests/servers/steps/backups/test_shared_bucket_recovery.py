@@ -1,8 +1,6 @@
 """Tests of backups, archiving and recovery with a prefix, on a real MySQL server."""
 
 import json
-import re
-import subprocess
 
 import pytest
 
@@ -14,23 +12,18 @@ from steps.backups.loading.rows import Target
 from steps.backups.recovery.run import recover
 from steps.clients.s3.bucket import Upload
 from steps.clients.s3.retry import ObjectUnreadable
-from steps.clients.s3.settings import Settings
 from steps.core.errors import BadParameters
 from steps.runbooks.archive_binlogs.history import history_of, open_history
 from steps.runbooks.verify_backup.objects import check_objects
-from tests.help import PROJECT
 from tests.help.backups.binlogs import Archived, assert_holds_once, sql
 from tests.help.backups.recovery import empty
-from tests.help.local.platform import free_port
 from tests.help.mysql.group import GROUP, ROOT, as_new
-from tests.help.programs.needed_programs import require
+from tests.help.s3.minio import running_minio
 from tests.help.s3.shared_bucket import PREFIX, denial_warnings, prefixed, prune
-from tests.help.waiting import eventually
 from tiphys.clients.s3 import open_bucket
 
 pytestmark = pytest.mark.variation
 
-DOCS = PROJECT / "docs" / "shared-bucket.md"
 TABLE = "CREATE TABLE app.t (id INT PRIMARY KEY)"
 
 
@@ -66,53 +59,12 @@ def test_recovery_spans_the_switch_to_a_prefix(source, copy):
     assert json.loads(root.get(f"{folder}@.json"))[NAMESPACE_FIELD] == "tiphys"
 
 
-class Minio:
-    """A MinIO server with the bucket `shared`."""
-
-    def __init__(self, folder):
-        self.folder, self.url = folder, f"http://127.0.0.1:{free_port()}"
-        self.environment = {
-            "HOME": str(folder),
-            "MINIO_ROOT_USER": "admin",
-            "MINIO_ROOT_PASSWORD": "admin-secret",
-            "MINIO_BROWSER": "off",
-            "MINIO_UPDATE": "off",
-            "MC_HOST_test": self.url.replace("//", "//admin:admin-secret@"),
-            "PATH": "/usr/bin:/bin",
-        }
-        command = [require("minio"), "server", "--quiet", "--address", self.url[7:], str(folder / "data")]
-        self.process = subprocess.Popen(command, env=self.environment, stdout=subprocess.DEVNULL)
-
-    def mc(self, *arguments, check=True):
-        command = [require("mc"), *arguments]
-        return subprocess.run(command, env=self.environment, check=check, capture_output=True).returncode == 0
-
-    def add_team(self, name):
-        """Create a MinIO user with the access policy from the Tiphys documentation."""
-        [policy] = re.findall(r"```json\n(.*?)```", DOCS.read_text(), re.DOTALL)
-        path = self.folder / f"{name}.json"
-        path.write_text(policy.replace("BUCKET", "shared").replace("PREFIX", name))
-        self.mc("admin", "user", "add", "test", name, f"{name}-secret")
-        self.mc("admin", "policy", "create", "test", name, str(path))
-        self.mc("admin", "policy", "attach", "test", name, "--user", name)
-
-    def settings(self, user, prefix):
-        keys = {"AWS_ACCESS_KEY_ID": user, "AWS_SECRET_ACCESS_KEY": f"{user}-secret", "S3_REGION": "us-east-1"}
-        return Settings.read({"S3_BUCKET": "shared", "S3_ENDPOINT": self.url, "S3_PREFIX": prefix, **keys})
-
-
 @pytest.fixture(scope="module")
 def minio(tmp_path_factory):
-    require("mc")  # Fail before the server starts.
-    server = Minio(tmp_path_factory.mktemp("minio"))
-    try:
-        eventually(lambda: server.mc("mb", "--ignore-existing", "test/shared", check=False))
+    with running_minio(tmp_path_factory.mktemp("minio")) as server:
         for team in ("team-a", "team-b"):
             server.add_team(team)
         yield server
-    finally:
-        server.process.terminate()
-        server.process.wait(60)
 
 
 @pytest.mark.soak

@@ -5,6 +5,7 @@ import json
 import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from dataclasses import replace as replace_fields
 from types import SimpleNamespace
 
@@ -18,6 +19,7 @@ from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import VARIABLES
+from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.backups.scratch.load import load_part
 from steps.backups.scratch.recovery import ScratchRecovery
@@ -44,6 +46,7 @@ from tests.help.backups.recovery import empty, recover_into
 from tests.help.killing import Killed
 from tests.help.mysql.group import ROOT
 from tests.help.runbooks.replace import at, definitions, die, leftovers
+from tests.help.s3.shared_bucket import deny
 
 SHOP = (
     "CREATE TABLE app.customers (id INT PRIMARY KEY)",
@@ -389,6 +392,42 @@ def test_killed_swap_is_resumed_by_a_retry_or_settled_by_the_cleanup(
     settle(live(shop), transfer.dump)
     assert state(shop) == before and sql(shop.primary, "SELECT @@local_infile") == [(0,)]
     assert len(sql(shop.primary, "TABLE app.orders")) == (2 if swapped or retried else 1)
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("retried", [False, True])
+def test_swap_with_read_only_keys_is_finished_after_its_local_dump_is_lost(shop, copy, retried, request):
+    before = state(shop)
+    (mistake,) = shop.commit("DELETE FROM app.orders WHERE id = 2")
+    shop.catch_up()
+    request.addfinalizer(deny(shop.bucket.client, lambda action, key: "runs/" in key and action != "ListObjectsV2"))
+    transfer = prepared(shop, copy, "app.orders", before_gtid=mistake)
+    assert transfer.dump.is_local
+    with pytest.raises(Killed), at("^ALTER TABLE `app`.`items` DROP FOREIGN KEY", die):
+        deliver(shop, transfer, replace=True)
+    dump = TemporaryDump(shop.bucket, "tiphys", transfer.dump.workflow)
+    if retried:
+        dump.write(transfer.scratch, shop.name, transfer.request)
+        assert deliver(shop, replace_fields(transfer, dump=dump), replace=True).verdict == "complete"
+    else:
+        settle(live(shop), dump, lambda: transfer.scratch)
+    dump.delete()
+    assert state(shop) == before and len(sql(shop.primary, "TABLE app.orders")) == 2
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize(("pruned_at", "rows"), [("^CREATE DATABASE.*tiphys_", 1), ("^RENAME TABLE.*_pending", 2)])
+def test_deleting_the_dump_during_a_replacement_loses_no_live_table(shop, copy, pruned_at, rows):
+    """This is why a restore may run without a lease."""
+    (mistake,) = shop.commit("DELETE FROM app.orders WHERE id = 2")
+    dump = prepared(shop, copy, "app.orders", before_gtid=mistake).dump
+    outcome = pytest.raises(StepError, match="Nothing was replaced") if rows == 1 else nullcontext()
+    shop.commit("DROP TABLE app.items")
+    before = state(shop)
+    with outcome, at(pruned_at, lambda *_: dump.delete()):
+        restore_from(dump.source, live(shop), name="dump", only=[], tables=[("app", "orders")], replace=True)
+    assert not dump.is_complete()
+    assert state(shop) == before and len(sql(shop.primary, "TABLE app.orders")) == rows
 
 
 @pytest.mark.soak
