@@ -85,6 +85,7 @@ nav:
       - join-guard.md
       - safety.md
       - operations.md
+      - busy-switch.md
       - gitops.md
       - resources.md
       - storage.md

@@ -149,6 +149,8 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_OPTIONAL_REPORTS
+            value: "true"
           - name: TIPHYS_RUNBOOK
             value: check-all-clusters-once
         image: ghcr.io/tiphys/step:0.6.0

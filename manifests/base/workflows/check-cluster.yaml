@@ -326,6 +326,8 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_OPTIONAL_REPORTS
+            value: "true"
           - name: TIPHYS_RUNBOOK
             value: check-cluster
         image: ghcr.io/tiphys/step:0.6.0

@@ -235,6 +235,8 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_OPTIONAL_REPORTS
+            value: "true"
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -530,6 +532,8 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_OPTIONAL_REPORTS
+            value: "true"
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:

@@ -8,7 +8,7 @@ RUNBOOK = Declaration(
     cluster_lock=True,
     work_tables=True,
     dry_run=PREFLIGHT,
-    webhook=("cluster", "method", "since", "member-timeout-seconds", "measure", "dry-run", "transaction-seconds"),
+    webhook=("cluster", "method", "since", "member-timeout-seconds", "measure", "dry-run"),
 )
 
 STEPS = {

@@ -89,7 +89,16 @@ def test_the_schedule_names_no_cluster_and_never_overlaps() -> None:
         ),
         (
             "scale-cluster",
-            {"servers-before", "servers-after", "routers-before", "routers-after", "primary", "plan", "git-change"},
+            {
+                "summary",
+                "servers-before",
+                "servers-after",
+                "routers-before",
+                "routers-after",
+                "primary",
+                "plan",
+                "git-change",
+            },
         ),
         ("load-sample-data", {"rows", "rows-per-second", "seconds", "seconds-applied", "change", "aside", "summary"}),
         (

@@ -115,7 +115,6 @@ data:
     {"name": "member-timeout-seconds", "default": "0", "kind": "integer", "minimum": 0, "maximum": 7200}
     {"name": "measure", "default": "true", "enum": ["true", "false"], "kind": "boolean"}
     {"name": "dry-run", "default": "false", "enum": ["true", "false"], "kind": "boolean"}
-    {"name": "transaction-seconds", "default": "20", "kind": "integer", "minimum": 1, "maximum": 3600}
   scale-cluster: |
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "servers", "default": "", "kind": "integer", "minimum": 1, "maximum": 9}

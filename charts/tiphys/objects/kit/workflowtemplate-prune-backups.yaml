@@ -237,6 +237,8 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_OPTIONAL_REPORTS
+            value: "true"
           - name: TIPHYS_RUNBOOK
             value: prune-backups
         image: '@IMAGE@'

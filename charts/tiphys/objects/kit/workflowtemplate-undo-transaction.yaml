@@ -236,6 +236,8 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_OPTIONAL_REPORTS
+            value: "true"
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -531,6 +533,8 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_OPTIONAL_REPORTS
+            value: "true"
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:

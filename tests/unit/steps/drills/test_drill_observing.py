@@ -10,6 +10,7 @@ from typing import Any, cast
 import pytest
 
 from steps.clients.mysql.connection import Credentials
+from steps.cluster._switching import routers
 from steps.cluster.client import Kube
 from steps.cluster.resource import Cluster
 from steps.cluster.restarts.restart import RestartEvent
@@ -106,10 +107,8 @@ def test_summary_counts_only_routers_that_were_checked(
         "metadata": {"name": "demo-router-0"},
         "status": {"podIP": "127.0.0.1", "conditions": [{"type": "Ready", "status": state}]},
     }
-    monkeypatch.setattr(switch_primary, "read_route", lambda *arguments: SimpleNamespace(server="u1", error=""))
+    monkeypatch.setattr(routers, "read_route", lambda *arguments: SimpleNamespace(server="u1", error=""))
     old, new = (Member(f"u{n}", f"h{n}", 3306, "ONLINE", "SECONDARY", "9.7.4", f"demo-{n}", "") for n in (0, 1))
     kube = cast(Kube, SimpleNamespace(routers=lambda cluster: [pod]))
-    monkeypatch.setattr("steps.orchestration.frame.change.stop_on_sigterm", lambda: str)
-    run = switch_primary.SwitchPrimary(switch_primary.SwitchPrimaryOptions(namespace="x", cluster="demo", workflow="r"))
-    run.kube, run.credentials = kube, Credentials("root", "x")
-    assert message in switch_primary.describe_routers(run._wait_for_routers(new))
+    followed = routers.wait_for_routers(kube, "demo", Credentials("root", "x"), new, 60)
+    assert message in switch_primary.describe_routers(followed)
