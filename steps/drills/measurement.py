@@ -134,6 +134,11 @@ def _rounded(at: float | None) -> float | None:
     return None if at is None else round(at, 5)
 
 
+def _slowed_to_json(client: ClientRecord) -> dict[str, Any]:
+    periods = [[_rounded(start), _rounded(end)] for start, end in client.slowed]
+    return {"slowed": periods} if periods else {}
+
+
 def to_json(measurement: Measurement) -> dict[str, Any]:
     """Convert a measurement to JSON values. Identical group views are stored only once."""
     views: list[dict[str, Any]] = []
@@ -158,6 +163,7 @@ def to_json(measurement: Measurement) -> dict[str, Any]:
                 "client": client.client,
                 "kind": client.kind,
                 "died": client.died,
+                **_slowed_to_json(client),
                 "attempts": [
                     [*a[:1], _rounded(a.start), _rounded(a.end), *a[3:6], _rounded(a.connected), a.late]
                     for a in client.attempts
@@ -195,6 +201,7 @@ def from_json(values: dict[str, Any]) -> Measurement:
             client["kind"],
             [Attempt(a[0], a[1], a[2], Outcome(a[3]), *a[4:]) for a in client["attempts"]],
             client["died"],
+            [(start, end) for start, end in client.get("slowed", ())],
         )
         for client in values.pop("clients")
     ]

@@ -302,8 +302,9 @@ class Drill:
                 if now - (measurement.injected_until or injected_at) > proof_limit:
                     return self._end("not-landed", f"no proof that the fault took effect within {proof_limit:.0f} s")
             fault_over = not injection.is_active(now) and not injection.under_way
-            has_recovered = proof is not None and fault_over and self._group_is_whole() and self._writes_flow(proof)
-            has_recovered = has_recovered and fault.has_recovered(target, self._evidence())
+            is_serving = proof is not None and fault_over and self._writes_flow(proof)
+            has_recovered = is_serving and self._group_is_whole() and fault.has_recovered(target, self._evidence())
+            self._ledger.set_slow(is_serving and not has_recovered)
             recovered_at = (recovered_at if recovered_at is not None else now) if has_recovered else None
             if (
                 recovered_at is not None

@@ -15,6 +15,7 @@ from steps.drills.report.result import Result
 from steps.drills.report.slowness import milliseconds
 from steps.drills.report.timeline import NEVER_LOST
 from steps.drills.sampler import MEMBER_SECONDS, POD_SECONDS
+from steps.drills.workload._pace import SLOW_INTERVAL_SECONDS, slow_spacing
 from steps.drills.workload.clock import STALL_SECONDS
 from steps.drills.workload.downtime import OUTAGE_SECONDS
 from steps.drills.workload.http_clients import ANSWER_SECONDS as APP_SECONDS
@@ -194,6 +195,13 @@ def limits(result: Result) -> list[str]:
             "with a different fault."
         ),
     ]
+    if result.slowed:
+        sentences.append(
+            f"For {seconds(sum(end - start for start, end in result.slowed))}, while the drill only waited for "
+            f"redundancy, each client made an attempt every {milliseconds(SLOW_INTERVAL_SECONDS)}. The resolution of "
+            f"write downtime was then {milliseconds(slow_spacing(len(m.of_kind('write'))))}. The longer interval does "
+            "not count as downtime."
+        )
     if result.app is not None:
         sentences.append(
             f"A request was sent to {result.app.url} every {INTERVAL_SECONDS * 1000:.0f} ms on a new connection, "

@@ -18,9 +18,11 @@ from steps.drills.report.slowness import DegradedPeriod, degraded_periods
 from steps.drills.report.timeline import Band, Timeline, bands, timeline
 from steps.drills.report.verdict import Verdict, judge
 from steps.drills.workload import http_summary as application
+from steps.drills.workload._pace import Period, merged, slow_spacing
 from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.downtime import Downtime, downtime
 from steps.drills.workload.verification import Verification
+from steps.drills.workload.write_clients import ClientRecord
 
 SCHEMA = 1
 """Schema version of report.json. Adding fields does not change it."""
@@ -79,6 +81,11 @@ class Result:
         return len(self.measurement.writes(Outcome.IN_DOUBT))
 
     @property
+    def slowed(self) -> list[Period]:
+        """The periods in which the test clients ran at a lower rate."""
+        return _slowed(self.measurement.clients)
+
+    @property
     def next_steps(self) -> list[NextStep]:
         """A health check if the cluster may not have recovered, then the recommendations."""
         m, v, sentence = self.measurement, self.verification, self.verdict.sentence
@@ -97,12 +104,13 @@ def evaluate(measurement: Measurement, verification: Verification | None) -> Res
     events = timeline(
         measurement.target, evidence, measurement.proof, measurement.of_kind("write"), measurement.released_at
     )
-    writes = downtime(measurement.acknowledged("write"), 0.0, fault_at, measurement.ended_at)
-    has_readers = any(client.kind == "read" for client in measurement.clients)
-    reads = downtime(measurement.acknowledged("read"), 0.0, fault_at, measurement.ended_at) if has_readers else None
+    writers = [client for client in measurement.clients if client.kind == "write"]
+    readers = [client for client in measurement.clients if client.kind == "read"]
+    writes = _downtime_of(writers, fault_at, measurement)
+    reads = _downtime_of(readers, fault_at, measurement) if readers else None
     worst_writer, worst_reader = (
-        max((_client_downtime(attempts, fault_at, measurement) for attempts in measurement.of_kind(kind)), default=0.0)
-        for kind in ("write", "read")
+        max((_downtime_of([client], fault_at, measurement).longest for client in clients), default=0.0)
+        for clients in (writers, readers)
     )
     elected_pod = next((event.note for event in events.moments if event.key == "elected"), "")
     pods = {sample.view.own_id: sample.pod for sample in measurement.members if sample.view is not None}
@@ -143,9 +151,14 @@ def evaluate(measurement: Measurement, verification: Verification | None) -> Res
     )
 
 
-def _client_downtime(attempts: Sequence[Attempt], fault_at: float, measurement: Measurement) -> float:
-    ends = [a.end for a in attempts if a.served and a.end is not None]
-    return downtime(ends, 0.0, fault_at, measurement.ended_at).longest
+def _downtime_of(clients: Sequence[ClientRecord], fault_at: float, measurement: Measurement) -> Downtime:
+    ends = [a.end for client in clients for a in client.attempts if a.served and a.end is not None]
+    spacing = slow_spacing(len(clients))
+    return downtime(ends, 0.0, fault_at, measurement.ended_at, slowed=_slowed(clients), slow_spacing=spacing)
+
+
+def _slowed(clients: Sequence[ClientRecord]) -> list[Period]:
+    return merged([period for client in clients for period in client.slowed])
 
 
 def _servers(snapshots: Sequence[GroupSnapshot], pods: dict[str, str]) -> list[str]:
@@ -258,6 +271,8 @@ def to_json(result: Result) -> dict[str, Any]:
             "end_reason": m.end_reason,
             "latest_heartbeat_seconds": round(m.latest_beat, 4),
             "stalls": [{"start": after(stall.start), "end": after(stall.end)} for stall in m.stalls],
+            "slowed": [{"start": after(start), "end": after(end)} for start, end in result.slowed],
+            "slowed_resolution_seconds": slow_spacing(len(m.of_kind("write"))) if result.slowed else None,
             "holes": m.gaps,
             "fault_ended": m.fault_ended,
             "still_acting": m.still_acting,

@@ -9,7 +9,8 @@ All times are on one monotonic clock. The terms are defined as follows.
 - A *gap* is the time between two consecutive acknowledgements. Only gaps that end after the fault count, so the first
   one starts at the last acknowledgement before the fault. The last gap ends with the observation. An outage that is
   still in progress therefore counts up to the end and is marked as open.
-- The *downtime* of a gap is its length minus the baseline interval, but not less than zero.
+- The *downtime* of a gap is its length minus the baseline interval, but not less than zero. If the gap starts
+  while the clients are slowed down, their longer interval is subtracted instead.
 - An *outage* is a gap with a downtime of at least `OUTAGE_SECONDS`.
 - *Write downtime* is the longest downtime of any gap. *Total downtime* is the sum over all outages.
 """
@@ -17,9 +18,11 @@ All times are on one monotonic clock. The terms are defined as follows.
 from __future__ import annotations
 
 import statistics
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
+
+from steps.drills.workload._pace import Period
 
 OUTAGE_SECONDS = 0.5
 """Shortest interruption that counts as an outage. Shorter ones appear only in the latency chart.
@@ -85,6 +88,8 @@ def downtime(
     fault_at: float,
     observed_until: float,
     baseline_end: float | None = None,
+    slowed: Sequence[Period] = (),
+    slow_spacing: float = 0.0,
 ) -> Downtime:
     """Compute the downtime after `fault_at`, as defined in the module docstring.
 
@@ -93,12 +98,19 @@ def downtime(
         observed_from: Time at which the clients started. It is the start of the first gap.
         observed_until: Time at which the clients were stopped.
         baseline_end: End of the period used for the baseline interval. Defaults to `fault_at`.
+        slowed: Periods in which the clients ran at a lower rate.
+        slow_spacing: Seconds between two attempts in those periods, across all clients.
     """
     times = sorted(at for at in acknowledged if observed_from <= at <= observed_until)
     interval = baseline_interval(times, fault_at if baseline_end is None else baseline_end)
+
+    def expected_gap(at: float) -> float:
+        is_slowed = any(start <= at <= end for start, end in slowed)
+        return max(interval, slow_spacing) if is_slowed else interval
+
     edges = [(at, False) for at in (observed_from, *times)] + [(observed_until, True)]
     periods = [
-        Outage(start, end, max(0.0, end - start - interval), is_open)
+        Outage(start, end, max(0.0, end - start - expected_gap(start)), is_open)
         for (start, _), (end, is_open) in pairwise(edges)
         if end > fault_at
     ]

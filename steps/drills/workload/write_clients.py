@@ -7,6 +7,10 @@ on a new connection, as an application with a timeout would.
 The old connection stays open for `LATE_SECONDS`. If a late response arrives, its time and result are recorded, and the
 write is no longer in doubt. A late response does not count as the end of an outage. After a loss of quorum, the blocked
 writes may all be acknowledged while the group still rejects new writes.
+
+A server can keep a waiting session long after its client has gone. A client therefore sends no statement to a server
+that is still running its previous one. It has at most two sessions on each server: the one that hangs, and the one on
+which it waits for that. It replaces the latter after `ANSWER_SECONDS`, so that it finds a new primary.
 """
 
 from __future__ import annotations
@@ -14,13 +18,15 @@ from __future__ import annotations
 import select
 import threading
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import mysql.connector
+from mysql.connector.errorcode import ER_QUERY_TIMEOUT
 from mysql.connector.errors import ReadTimeoutError
 
-from steps.clients.mysql.connection import Connection, Credentials, connect
+from steps.clients.mysql.connection import Connection, Credentials, connect, query
+from steps.drills.workload._pace import SLOW_INTERVAL_SECONDS, Period, merged, next_turn
 from steps.drills.workload.attempts import Attempt, Outcome, outcome_of_error
 from steps.drills.workload.clock import Clock
 
@@ -32,6 +38,9 @@ LATE_SECONDS = 30
 """Time to wait for a late response after a statement has timed out."""
 LAST_CALL_SECONDS = 0.5
 """Time to wait for pending attempts when the measurement ends. Any that remain are recorded without an end time."""
+
+# A new primary does not hold queries on the Performance Schema, whatever the consistency level is.
+_IS_RUNNING = "SELECT 1 FROM performance_schema.threads WHERE processlist_id = %s AND processlist_info = %s"
 
 
 @dataclass(frozen=True)
@@ -50,12 +59,14 @@ class ClientRecord:
         kind: ``write`` or ``read``.
         attempts: Attempts in chronological order. The last one may still be pending.
         died: The error that ended the client's thread, if any. If set, the measurement is incomplete.
+        slowed: Periods in which the client ran at the lower rate.
     """
 
     client: int
     kind: str
     attempts: list[Attempt] = field(default_factory=list)
     died: str = ""
+    slowed: list[Period] = field(default_factory=list)
 
 
 class ClientHistory:
@@ -104,6 +115,9 @@ class Client(threading.Thread):
         self._server = ""
         self._under_way: tuple[int, float] | None = None
         self._late: list[Connection] = []
+        self._session_id = 0
+        self._abandoned: dict[str, tuple[int, str]] = {}  # The session ID and its statement, by server UUID.
+        self._is_slow = False
 
     def run(self) -> None:
         due = self._clock() + self._offset
@@ -112,14 +126,24 @@ class Client(threading.Thread):
             while not self._stopped.wait(max(0.0, due - self._clock())):
                 self._attempt(sequence)
                 sequence += 1
-                # Skip missed intervals instead of catching up with a burst of attempts.
-                due = max(due + self._interval, self._clock())
+                due = self._next_due(due)
         except Exception as error:  # Record the error so that the report shows that the measurement is incomplete.
             self.record.died = f"{type(error).__name__}: {error}"
         finally:
             self._drop()
             for connection in self._late:
                 connection.shutdown()
+
+    def _next_due(self, due: float) -> float:
+        now = self._clock()
+        last = self.record.attempts[-1]
+        # A failed attempt is repeated at the full rate, so that the end of an outage is measured precisely.
+        if self._is_slow and last.served and self._interval < SLOW_INTERVAL_SECONDS:
+            turn = next_turn(now, self._offset / self._interval)
+            self.record.slowed = merged([*self.record.slowed, (last.end or now, turn)])
+            return turn
+        # Skip missed intervals instead of catching up with a burst of attempts.
+        return max(due + self._interval, now)
 
     def stop(self) -> None:
         """Ask the client to stop after its current attempt."""
@@ -131,7 +155,7 @@ class Client(threading.Thread):
         under_way = self._under_way
         if self.is_alive() and under_way is not None:
             sequence, start = under_way
-            record = ClientRecord(self.record.client, self.record.kind, self.record.attempts[:sequence])
+            record = replace(self.record, attempts=self.record.attempts[:sequence])
             record.attempts.append(Attempt(sequence, start, None, Outcome.IN_DOUBT, 0, self._server))
             return record
         return self.record
@@ -152,6 +176,7 @@ class Client(threading.Thread):
                 self._server = ""
                 self._connection = self._connect()
                 connected = self._clock()
+            self._wait_for_abandoned(self._connection)
             sent = True
             self._connection.cmd_query(self._statement(sequence))
             if self.record.kind == "read":
@@ -160,6 +185,8 @@ class Client(threading.Thread):
             code = getattr(error, "errno", None) or -1
             from_server = getattr(error, "sqlstate", None) is not None
             outcome = outcome_of_error(code, sent=sent, from_server=from_server)
+            if outcome is Outcome.IN_DOUBT:
+                self._abandoned[self._server] = (self._session_id, self._statement(sequence))
             if self.record.kind == "read":
                 outcome = Outcome.REFUSED  # A read changes nothing, so it is never in doubt.
             late = sent and isinstance(error, ReadTimeoutError)
@@ -176,6 +203,19 @@ class Client(threading.Thread):
             threading.Thread(target=self._listen, args=(unanswered, sequence), daemon=True).start()
         if self._connection is None:
             self._server = ""
+
+    def _wait_for_abandoned(self, connection: Connection) -> None:
+        """Wait until the server has finished this client's previous statement, or raise `ReadTimeoutError`.
+
+        Only the server knows that. A Router may have closed the old connection, or may never deliver its response.
+        """
+        if self._server not in self._abandoned:
+            return
+        deadline = self._clock() + ANSWER_SECONDS
+        while query(connection, _IS_RUNNING, self._abandoned[self._server]):
+            if self._stopped.wait(self._interval) or self._clock() > deadline:
+                raise ReadTimeoutError(errno=ER_QUERY_TIMEOUT)
+        del self._abandoned[self._server]
 
     def _listen(self, connection: Connection, sequence: int) -> None:
         """Wait for the response to a statement that timed out, and update its record if one arrives."""
@@ -202,8 +242,7 @@ class Client(threading.Thread):
             read_timeout=ANSWER_SECONDS,
         )
         try:
-            connection.cmd_query("SELECT @@server_uuid")
-            self._server = str(connection.get_rows()[0][0][0])
+            [(self._server, self._session_id)] = query(connection, "SELECT @@server_uuid, CONNECTION_ID()")
         except BaseException:
             connection.shutdown()
             raise
@@ -263,6 +302,11 @@ class WorkloadClients:
     def start(self) -> None:
         for client in self.clients:
             client.start()
+
+    def set_slow(self, is_slow: bool) -> None:
+        """Lower the rate of all clients, or restore it."""
+        for client in self.clients:
+            client._is_slow = is_slow
 
     def attempts(self, kind: str) -> Sequence[Sequence[Attempt]]:
         """Return the attempts of each ``write`` or ``read`` client. The lists grow while the clients run."""
