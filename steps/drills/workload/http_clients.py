@@ -1,20 +1,25 @@
-"""Simulated application users that send a GET request every `INTERVAL_SECONDS`.
+"""A simulated application user that sends one GET request at a time, at most every `INTERVAL_SECONDS`.
 
-Requests are sent on schedule even if earlier ones are still pending, because real users do not wait for each other. At
-most `ANSWER_SECONDS / INTERVAL_SECONDS` requests are in flight. Each request opens a new connection, so a Service
-routes it to a ready pod. Redirects are not followed, and a 3xx response counts as successful.
+An application keeps working on requests that their client has given up, so a fixed rate would fill its queue during a
+stall and prolong the outage. A request may also never be answered, for example if its pod is gone. The next one is
+therefore sent after twice the last good response time, and that wait doubles with each request that gets no response.
+A request fails after `ANSWER_SECONDS`, but stays open, because its response shows that the stall is over.
+
+Each request opens a new connection, so a Service routes it to a ready pod. Redirects are not followed, and a 3xx
+response counts as successful.
 """
 
 from __future__ import annotations
 
 import asyncio
 import errno
-import functools
 import math
 import socket
 import threading
 import time
-from collections.abc import Callable
+import weakref
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
 from importlib.metadata import version
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -22,10 +27,10 @@ from steps.core.errors import Refused
 from steps.drills.workload.app_endpoint import AppEndpoint
 
 if TYPE_CHECKING:
-    from aiohttp import ClientSession
+    from aiohttp import AddrInfoType, ClientSession
 
 INTERVAL_SECONDS = 0.1
-"""Interval between HTTP requests to the application."""
+"""Shortest interval between HTTP requests to the application."""
 ANSWER_SECONDS = 5.0
 """Timeout for a complete request, from the DNS lookup to the last byte of the response."""
 MOST_BYTES = 1 << 20
@@ -34,6 +39,13 @@ LAST_CALL_SECONDS = 0.5
 """Time to wait for pending responses when the measurement ends. Requests still pending then count as unanswered."""
 FIRST_LOOK = 3
 """Number of probe requests that :func:`require_answers` sends."""
+
+_FIRST_WAIT_SECONDS = 1.0
+"""Time to wait for a response before the next request, until the application's speed is known."""
+_LONGEST_WAIT_SECONDS = 30.0
+_LATE_SECONDS = 30.0
+"""Time for which a request stays open after its timeout. It covers the longest wait for the next request."""
+_CLOSING_ROUNDS = 100
 
 
 class Request(NamedTuple):
@@ -68,7 +80,7 @@ class HttpClients(threading.Thread):
     """A thread that sends HTTP requests until it is stopped.
 
     Args:
-        interval: Seconds between requests.
+        interval: Minimum seconds between requests.
         answer_seconds: Timeout per request.
 
     Attributes:
@@ -95,6 +107,7 @@ class HttpClients(threading.Thread):
         self.requests: list[Request] = []
         self.died = ""
         self._unanswered: list[Request] = []
+        self._usual_wait = _FIRST_WAIT_SECONDS
 
     def run(self) -> None:
         loop = asyncio.new_event_loop()
@@ -118,33 +131,48 @@ class HttpClients(threading.Thread):
         return sorted(requests, key=lambda request: request.start)
 
     async def _send(self) -> None:
-        pending: dict[asyncio.Task[None], float] = {}
-        async with _session(self._app_endpoint, self._answer_seconds) as session:
-            due = self._clock()
+        pending: set[asyncio.Task[None]] = set()
+        async with _session(self._app_endpoint, self._answer_seconds, _LATE_SECONDS) as session:
+            wait = self._usual_wait
             while not self._stopped.is_set():
                 start = self._clock()
                 task = asyncio.create_task(self._record_request(session, start))
-                pending[task] = start
-                task.add_done_callback(functools.partial(self._finish_task, pending))
-                due = max(due + self._interval, self._clock())
-                await asyncio.sleep(due - self._clock())
+                pending.add(task)
+                task.add_done_callback(pending.discard)
+                task.add_done_callback(self._record_crash)
+                await asyncio.sleep(self._interval)
+                while not task.done() and not self._stopped.is_set() and self._clock() < start + wait:
+                    await asyncio.wait([task], timeout=self._interval)
+                wait = self._usual_wait if task.done() else min(2 * wait, _LONGEST_WAIT_SECONDS)
             if pending:
-                await asyncio.wait(list(pending), timeout=LAST_CALL_SECONDS)
-            unfinished = dict(pending)
-            for task in unfinished:
+                await asyncio.wait(pending, timeout=LAST_CALL_SECONDS)
+            for task in pending:
                 task.cancel()
-            await asyncio.gather(*unfinished, return_exceptions=True)
-            # Record only the cancelled tasks as unanswered. Tasks that finished in time are already in `requests`.
-            self._unanswered = [Request(start, None) for task, start in unfinished.items() if task.cancelled()]
+            await asyncio.gather(*pending, return_exceptions=True)
 
-    def _finish_task(self, pending: dict[asyncio.Task[None], float], task: asyncio.Task[None]) -> None:
-        del pending[task]
+    def _record_crash(self, task: asyncio.Task[None]) -> None:
         if not task.cancelled() and (error := task.exception()) is not None:
             self.died = f"{type(error).__name__}: {error}"
 
     async def _record_request(self, session: ClientSession, start: float) -> None:
-        status, error = await _get(session, self._app_endpoint.url, self._answer_seconds)
-        self.requests.append(Request(start, self._clock(), status, error))
+        unanswered = Request(start, None)
+        self._unanswered.append(unanswered)
+
+        def record(status: int, error: str) -> None:
+            if unanswered not in self._unanswered:
+                return  # This is a late response to a request that has already failed.
+            self._unanswered.remove(unanswered)
+            end = self._clock()
+            self.requests.append(Request(start, end, status, error))
+            if self.requests[-1].good:
+                self._usual_wait = max(self._interval, 2 * (end - start))
+
+        timed_out = error_kind(TimeoutError(), self._answer_seconds)
+        timer = asyncio.get_running_loop().call_later(self._answer_seconds, record, 0, timed_out)
+        try:
+            record(*await _get(session, self._app_endpoint.url, self._answer_seconds))
+        finally:
+            timer.cancel()
 
 
 def require_answers(app_endpoint: AppEndpoint, *, answer_seconds: float = ANSWER_SECONDS) -> str:
@@ -189,7 +217,32 @@ def unsteady(requests: list[Request], required_seconds: float, now: float) -> st
     return f"{len(failed)} of the last {len(recent)} requests failed ({kinds})"
 
 
-def _session(app_endpoint: AppEndpoint, answer_seconds: float) -> ClientSession:
+class _Sockets:
+    """The sockets of a session. aiohttp does not wait for those that are still closing, such as in a TLS shutdown."""
+
+    def __init__(self) -> None:
+        self._sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
+
+    def open(self, address: AddrInfoType) -> socket.socket:
+        opened = socket.socket(*address[:3])
+        self._sockets.add(opened)
+        return opened
+
+    async def close(self) -> None:
+        """End all connections, and run the event loop until their transports have closed the sockets."""
+        for each in self._sockets:
+            with suppress(OSError):
+                each.shutdown(socket.SHUT_RDWR)
+        for _ in range(_CLOSING_ROUNDS):
+            if all(each.fileno() < 0 for each in self._sockets):
+                return
+            await asyncio.sleep(0.01)
+
+
+@asynccontextmanager
+async def _session(
+    app_endpoint: AppEndpoint, answer_seconds: float, late_seconds: float = 0.0
+) -> AsyncIterator[ClientSession]:
     import aiohttp
     from aiohttp.abc import AbstractResolver, ResolveResult
 
@@ -211,22 +264,31 @@ def _session(app_endpoint: AppEndpoint, answer_seconds: float) -> ClientSession:
         async def close(self) -> None:
             """Do nothing, because this resolver holds no resources."""
 
+    sockets = _Sockets()
     connector = aiohttp.TCPConnector(
+        socket_factory=sockets.open,
         limit=0,
         force_close=True,
         use_dns_cache=False,
         resolver=ServiceResolver() if app_endpoint.address else None,
         ssl=app_endpoint.verify_tls,
     )
-    return aiohttp.ClientSession(
+    session = aiohttp.ClientSession(
         connector=connector,
         # Disable aiohttp's rounding of timeouts up to a whole second, which could turn a 5 s timeout into 5.9 s.
-        timeout=aiohttp.ClientTimeout(total=answer_seconds, ceil_threshold=math.inf),
+        timeout=aiohttp.ClientTimeout(
+            total=answer_seconds + late_seconds, connect=answer_seconds, ceil_threshold=math.inf
+        ),
         # Keep the requests independent and cheap: no cookies, no decompression and no proxy from the environment.
         auto_decompress=False,
         cookie_jar=aiohttp.DummyCookieJar(),
         headers={"User-Agent": f"tiphys-drill/{version('tiphys')}"},
     )
+    try:
+        yield session
+    finally:
+        await session.close()
+        await sockets.close()
 
 
 async def _get(session: ClientSession, url: str, answer_seconds: float) -> tuple[int, str]:

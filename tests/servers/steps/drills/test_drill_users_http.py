@@ -8,7 +8,9 @@ import socket
 import ssl
 import struct
 import threading
+import time
 from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, cast
@@ -25,12 +27,10 @@ GOOD = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
 Answer = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 
-pytestmark = pytest.mark.filterwarnings("ignore:unclosed:ResourceWarning")
-
 
 @pytest.fixture(autouse=True)
-def collect_closing_connections():
-    """The clients do not wait for connections that are still closing. Keep their warnings from failing a later test."""
+def collect_garbage():
+    """Make a connection that was left open fail its own test."""
     yield
     gc.collect()
 
@@ -155,13 +155,61 @@ def test_requests_continue_while_the_application_hangs() -> None:
     with serving(hangs) as at:
         clients = HttpClients(AppEndpoint(f"http://{at}/"), Clock(), interval=0.01, answer_seconds=30)
         clients.start()
-        clock = clients._clock
-        eventually(lambda: clock() > 0.5)
+        eventually(lambda: len(clients._unanswered) > 1)
         requests = clients.stop()
-    assert len(requests) > 3 and all(request.end is None for request in requests), (
+    assert len(requests) > 1 and all(request.end is None for request in requests), (
         "pending requests do not block new ones"
     )
     assert [r.kind for r in requests[:1]] == ["not answered yet"] and not any(r.good for r in requests)
+
+
+@pytest.mark.variation
+def test_slow_application_has_no_queue_after_a_stall() -> None:
+    """Like PHP, the application has four workers, and also renders the pages whose clients have gone."""
+    database, pages = threading.Event(), []
+
+    def render() -> None:
+        database.wait()
+        time.sleep(0.5)
+
+    async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"\r\n\r\n")
+        pages.append(workers.submit(render))
+        await asyncio.wrap_future(pages[-1])
+        writer.write(GOOD)
+
+    database.set()
+    with ThreadPoolExecutor(4) as workers, serving(answer) as at:
+        clock = Clock()
+        clients = HttpClients(AppEndpoint(f"http://{at}/"), clock)
+        clients.start()
+        try:
+            eventually(lambda: len(clients.requests) >= 3)
+            database.clear()
+            eventually(lambda: sum(not request.good for request in clients.requests) >= 3)
+            assert sum(not page.done() for page in pages) <= 4
+            database.set()
+            resumed = clock()
+            eventually(lambda: sum(request.start > resumed for request in clients.requests) >= 3)
+        finally:
+            database.set()
+            requests = clients.stop()
+    assert all(request.good for request in requests if request.start > resumed and request.end)
+    assert len({request.start for request in requests}) == len(requests), "a late response is not recorded"
+
+
+def test_connection_is_closed_if_the_server_ignores_the_tls_shutdown(tmp_path: Path) -> None:
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(self_signed(tmp_path))
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        clients = HttpClients(AppEndpoint(f"https://127.0.0.1:{listener.getsockname()[1]}/", verify_tls=False), Clock())
+        clients.start()
+        with tls.wrap_socket(listener.accept()[0], server_side=True) as peer:
+            peer.recv(4096)
+            peer.sendall(GOOD)
+            eventually(lambda: clients.requests)
+            assert clients.stop()[0].good
+            clients.join()
 
 
 def test_requests_after_the_end_of_the_measurement_are_dropped() -> None:
