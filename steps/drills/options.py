@@ -47,6 +47,13 @@ max_lost_writes = option(
     default=0,
     help="Lost write budget. The drill fails if more acknowledged writes than this are lost.",
 )
+_max_app_downtime = option(
+    "--max-app-downtime-seconds",
+    type=click.FloatRange(0, 3600),
+    default=None,
+    help="Application downtime budget. The drill fails if the application at app-url is unavailable for longer than "
+    "this many seconds, or is still unavailable at the end. If empty, the application does not affect the verdict.",
+)
 steady = option(
     "--steady-seconds",
     type=click.FloatRange(1, 600),
@@ -141,7 +148,7 @@ app_url = option(
     "--app-url",
     type=APP_URL,
     default=None,
-    help="HTTP or HTTPS URL of an application that uses the cluster. It is requested ten times per second "
+    help="HTTP or HTTPS URL of an application that uses the cluster. It is requested up to ten times per second "
     f"to measure application downtime. If empty, the cluster's {APP_URL_ANNOTATION} annotation is used, if "
     "present.",
 )
@@ -160,6 +167,7 @@ class DrillOptions(RunOptions):
 
     app_url: str | None = option_field(app_url)
     app_verify_tls: bool = option_field(app_verify_tls)
+    max_app_downtime_seconds: float | None = option_field(_max_app_downtime)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -199,3 +207,4 @@ class DrillParameters:
     abort_write_downtime_seconds: float = 0.0
     app_url: str = ""
     app_verify_tls: bool = True
+    max_app_downtime_seconds: float | None = None

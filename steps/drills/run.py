@@ -13,7 +13,7 @@ import threading
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import asdict, fields
+from dataclasses import asdict, fields, replace
 
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, SERVER_PORT, require_verified_router, session
 from steps.cluster import ledger as ledger_table
@@ -25,6 +25,7 @@ from steps.cluster.locks.hold import acquire_lock
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.outputs import report_unchanged
+from steps.drills._application import application_of
 from steps.drills.abort_limits import AbortLimits, KillSwitch, StopReason, last_acknowledged, recovery_timeout
 from steps.drills.faults.evidence import Evidence, Proof, Target
 from steps.drills.faults.fault import Fault, FaultContext
@@ -44,7 +45,8 @@ from steps.drills.target import (
     rollback_state,
 )
 from steps.drills.workload import http_clients
-from steps.drills.workload.app_endpoint import AppEndpoint, find_app_endpoint
+from steps.drills.workload._backlog import describe_backlog
+from steps.drills.workload.app_endpoint import AppEndpoint
 from steps.drills.workload.attempts import STEADY_LIMIT_SECONDS, Attempt, Outcome, steady_since, unsteady
 from steps.drills.workload.clock import Clock, Heartbeat, short_switch_interval
 from steps.drills.workload.http_summary import as_attempts
@@ -76,7 +78,7 @@ def run_drill(
     options: MeasureOptions, facts: DrillFacts, context: FaultContext, fault: Fault, stop_reason: StopReason
 ) -> Measurement:
     """Run a drill with the options of its step. Parameters that the step lacks keep their defaults."""
-    endpoint = find_app_endpoint(context.kube, options.cluster, options.app_url, verify_tls=options.app_verify_tls)
+    endpoint = application_of(context.kube, options)
     values = asdict(options) | {"app_url": endpoint.url if endpoint else ""}
     names = values.keys() & {each.name for each in fields(DrillParameters)}
     parameters = DrillParameters(**{name: values[name] for name in names})
@@ -172,13 +174,28 @@ class Drill:
                 self._inject_and_watch()
             finally:
                 self._finish()
+        if self._measurement.end == "timeout" and self._snapshots:
+            self._add_backlogs()
         return self._measurement
+
+    def _add_backlogs(self) -> None:
+        """Add the backlog of each recovering member to the reason for a timeout."""
+        topology = self._snapshots[-1].topology
+        if topology.primary is None:
+            return
+        address_of = self._sampler.pods.address
+        primary = replace(topology.primary, address=address_of(topology.primary.pod))
+        for member in topology.members:
+            if member.state == "RECOVERING":
+                located = replace(member, address=address_of(member.pod))
+                self._measurement.end_reason += f"; {describe_backlog(located, primary, self._context.credentials)}"
 
     def _expiry(self, target: Target) -> str:
         if not self._by_hand:
             return ""
         p = self._parameters
         seconds = 600 + p.steady_seconds + self._wait_seconds(target) + p.settle_seconds
+        seconds += p.max_app_downtime_seconds or 0.0
         return self._clock.wall(self._clock() + seconds).isoformat(timespec="seconds")
 
     def _wait_seconds(self, target: Target) -> float:
@@ -323,7 +340,9 @@ class Drill:
             return 0.0
         steady_from = steady_since([as_attempts(self._http_clients.requests)], now)
         is_steady = steady_from is not None and now - steady_from >= self._parameters.settle_seconds
-        return 0.0 if is_steady or self._http_clients.died else APPLICATION_SECONDS
+        if is_steady or self._http_clients.died:
+            return 0.0
+        return max(APPLICATION_SECONDS, self._parameters.max_app_downtime_seconds or 0.0)
 
     def _end(self, end: str, reason: str) -> None:
         if end == "aborted" and self._measurement.proof is None:

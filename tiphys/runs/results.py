@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import suppress
 from dataclasses import replace
 
@@ -33,26 +34,30 @@ _ONLY_VERBOSE = frozenset(
 """Outputs that repeat the result in words, or that only programs need."""
 _IN_SENTENCES = (
     *("backup", "base", "base-choice", "rows", "bytes", "removed", "kept"),
-    *("transactions", "lost-writes", "new-primary"),
+    *("transactions", "lost-writes", "new-primary", "write-outages"),
 )
 _COMPARED_CHARACTERS = 60
 """Argo and the step each shorten an error, so only its beginning is compared."""
 
 
 def next_lines(workflow: Object, *, verbose: bool = True) -> list[Text]:
-    """Return the run's advice. Unless `verbose`, it does not repeat the error that the failed step has shown."""
+    """Return the run's advice. Unless `verbose`, it shortens an error that the failed step has shown."""
     entries = next_of(workflow)
     if not verbose and phase_of(workflow) != "Succeeded":
         if {each.code for each in failures_of(nodes_of(workflow).values())} == {BadParameters.exit_code}:
             entries = [each for each in entries if each.runbook != "check-cluster"]
         cause = " ".join(cause_of(workflow).split())
         entries = [
-            replace(each, reason="The run failed.") if each.reason[:_COMPARED_CHARACTERS] in cause else each
+            replace(each, reason=_first_sentence(each.reason)) if each.reason[:_COMPARED_CHARACTERS] in cause else each
             for each in entries
             if each.manual != CORRECT_THE_REQUEST
         ]
     lines = advice.lines(entries, workflow["metadata"].get("namespace", "")) if entries else []
     return [Text("Next:", "bold"), *map(Text, lines)] if lines else []
+
+
+def _first_sentence(text: str) -> str:
+    return re.split(r"(?<=\.) (?=[A-Z])", text)[0]
 
 
 def is_listed(workflow: Object, refusal: str) -> bool:
@@ -68,6 +73,7 @@ def result(workflow: Object) -> list[Text]:
     hidden = {*FOR_PROGRAMS, advice.NEXT, *_ONLY_VERBOSE}
     outputs = {name: value for name, value in outputs_of(workflow).items() if value and name not in hidden}
     verdict, summary, plan = (outputs.pop(name, "") for name in ("verdict", "summary", "plan"))
+    warning = [Text(line, "bold yellow") for line in fitted(outputs.pop("warning", ""), indent=0)]
     words = [Text(f"Verdict: {verdict}", STYLES.get(verdict, "bold"))] if verdict else []
     sentence = result_sentence(workflow)
     is_carried_out = bool(summary) and phase_of(workflow) == "Succeeded" and not is_dry_run(workflow)
@@ -80,7 +86,7 @@ def result(workflow: Object) -> list[Text]:
     meta = workflow["metadata"]
     command = f"tiphys report {meta['name']} -n {meta.get('namespace')} --open"
     report = [Text(f"Report: {command}")] if artifacts(workflow) and phase_of(workflow) == "Succeeded" else []
-    blocks = (words, table, report, next_lines(workflow, verbose=False))
+    blocks = (warning, words, table, report, next_lines(workflow, verbose=False))
     return [line for block in blocks if block for line in (Text(), *block)]
 
 

@@ -76,7 +76,9 @@ def _drill(values: _Values) -> str:
     downtime, lost = float(values["write-downtime-seconds"]), int(values["lost-writes"])
     loss = f"{counted(lost, 'acknowledged write')} got lost" if lost else "no acknowledged write was lost"
     primary = f" The primary is now {values['new-primary']}." if values.get("new-primary") else ""
-    return f"Writes to {values['cluster']} paused for at most {downtime:.1f} s, and {loss}.{primary}"
+    outages = int(values.get("write-outages") or 0)
+    times = f" {outages} times, each" if outages > 1 else ""
+    return f"Writes to {values['cluster']} paused{times} for at most {downtime:.1f} s, and {loss}.{primary}"
 
 
 def _game_day(values: _Values) -> str:

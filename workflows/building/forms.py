@@ -12,7 +12,7 @@ from hera.workflows.models import Parameter
 
 DRILL = {
     "Application": ("app-url", "app-verify-tls"),
-    "Budget": ("max-write-downtime-seconds", "max-lost-writes"),
+    "Budget": ("max-write-downtime-seconds", "max-lost-writes", "max-app-downtime-seconds"),
     "Measuring": (
         "steady-seconds",
         "settle-seconds",

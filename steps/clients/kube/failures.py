@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import FAILED, nodes_of, outputs_of, phase_of
@@ -71,12 +71,17 @@ def next_of(workflow: Object, phase: str = "") -> list[advice.Advice]:
     """Return what to do after a run. If a pod has vanished, the run's output is missing or is an earlier step's."""
     if (phase or phase_of(workflow)) not in FAILED:
         return advice.loads(outputs_of(workflow).get(advice.NEXT, ""))
-    given = [entry for each in failures_of(nodes_of(workflow).values()) for entry in advice.loads(each.next)]
+    failures = failures_of(nodes_of(workflow).values())
+    given = [entry for each in failures for entry in advice.loads(each.next)]
     if (workflow.get("status") or {}).get("offloadNodeStatusVersion"):
         given = advice.loads(outputs_of(workflow).get(advice.NEXT, ""))
     arguments = ((workflow.get("spec") or {}).get("arguments") or {}).get("parameters") or []
     cluster = next((str(each.get("value") or "") for each in arguments if each["name"] == "cluster"), "")
-    return advice.ranked(given) or [advice.check_cluster(cluster if re.fullmatch("[a-z0-9-]+", cluster) else "")]
+    fallback = advice.check_cluster(cluster if re.fullmatch("[a-z0-9-]+", cluster) else "")
+    # A step that was killed or has crashed gives no reason of its own, but Argo knows one.
+    cause = describe(failures, "") or fallback.reason
+    entries = advice.ranked(given) or [fallback]
+    return [replace(each, reason=cause) if each.reason == fallback.reason else each for each in entries]
 
 
 def describe(failures: Iterable[Failure], runbook: str) -> str:

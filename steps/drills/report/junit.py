@@ -32,6 +32,11 @@ def to_xml(result: Result) -> bytes:
     longest = result.writes.longest
     too_long = f"writes stopped for {longest:.3f} s, the budget is {budget} s" if longest > budget else ""
     case(f"writes stop for at most {budget:g} s", longest, "" if inconclusive else too_long, skipped=inconclusive)
+    if result.app and (app_budget := m.parameters.get("max_app_downtime_seconds")) is not None:
+        title = f"the application is unavailable for at most {app_budget:g} s"
+        case(
+            title, result.app.downtime.longest, "" if inconclusive else result.verdict.app_failure, skipped=inconclusive
+        )
     lost = f"{result.lost} acknowledged writes lost, {allowed} allowed" if result.lost > allowed else ""
     case(f"at most {allowed} acknowledged writes are lost", 0.0, lost, skipped=v is None)
     if v and v.diverged:

@@ -20,6 +20,7 @@ from steps.drills.workload.clock import STALL_SECONDS
 from steps.drills.workload.downtime import OUTAGE_SECONDS
 from steps.drills.workload.http_clients import ANSWER_SECONDS as APP_SECONDS
 from steps.drills.workload.http_clients import INTERVAL_SECONDS
+from steps.drills.workload.http_summary import HttpAvailability
 from steps.drills.workload.write_clients import ANSWER_SECONDS, CONNECT_SECONDS
 
 SPANS = {"before": "before the fault", "during": "from the fault until recovery", "after": "after recovery"}
@@ -57,6 +58,7 @@ def context(result: Result) -> dict[str, Any]:
         "v": v,
         "verdict": result.verdict.outcome.value,
         "sentence": result.verdict.sentence,
+        "has_warning": bool(result.verdict.warning),
         "program": m.versions.get("Tiphys", ""),
         "mark": MARKS[result.verdict.outcome],
         "tiles": tiles(result),
@@ -69,7 +71,7 @@ def context(result: Result) -> dict[str, Any]:
         "wide": Markup(charts(result, WIDE)),
         "narrow": Markup(charts(result, NARROW)),
         "states": [(key, name) for key, name in STATES.items() if key in states],
-        "parameters": {key.replace("_", "-"): value for key, value in m.parameters.items()},
+        "parameters": {key.replace("_", "-"): value for key, value in m.parameters.items() if value is not None},
         "limits": limits(result),
         "span_names": SPANS,
         "milliseconds": milliseconds,
@@ -107,13 +109,7 @@ def tiles(result: Result) -> list[Tile]:
             Tile("Read downtime", seconds(result.reads.longest), client_note or "on the Router's read-only port")
         )
     if result.app is not None:
-        figures.append(
-            Tile(
-                "Application downtime",
-                seconds(result.app.downtime.longest) + ("+" if result.app.downtime.open else ""),
-                f"{result.app.failed} of {result.app.requests} requests failed",
-            )
-        )
+        figures.append(_application_tile(result, result.app))
     note = f"{v.in_doubt_present} committed, {v.in_doubt_absent} not committed" if v else "not verified"
     figures.append(
         Tile("Writes in doubt", str(result.in_doubt), note if result.in_doubt else "every write has a known outcome")
@@ -134,10 +130,21 @@ def tiles(result: Result) -> list[Tile]:
     else:
         figures.append(Tile("Full redundancy", "not reached", ""))
     if m.end == "timeout":
-        figures[-1] = Tile("Full redundancy", "not reached", m.end_reason.rpartition(": ")[2], "bad")
+        figures[-1] = Tile("Full redundancy", "not reached", m.end_reason.rpartition(": ")[2].partition(";")[0], "bad")
     elif v and v.unchecked:
         figures.append(Tile("Members not checked", str(len(v.unchecked)), "they may lack writes", "bad"))
     return sorted(figures, key=lambda tile: tile.tone != "bad")
+
+
+def _application_tile(result: Result, app: HttpAvailability) -> Tile:
+    note = f"{app.failed} of {app.requests} requests failed"
+    tone = ""
+    if (budget := result.measurement.parameters.get("max_app_downtime_seconds")) is not None:
+        note = f"budget {seconds(budget)}; {note}"
+        tone = "good"
+    if app.is_down or result.verdict.app_failure:
+        tone = "bad"
+    return Tile("Application downtime", seconds(app.downtime.longest) + ("+" if app.downtime.open else ""), note, tone)
 
 
 def rows(result: Result) -> list[Row]:
@@ -204,8 +211,10 @@ def limits(result: Result) -> list[str]:
         )
     if result.app is not None:
         sentences.append(
-            f"A request was sent to {result.app.url} every {INTERVAL_SECONDS * 1000:.0f} ms on a new connection, "
-            "even if earlier requests were still pending. A request is successful if it receives a complete "
+            f"Requests were sent to {result.app.url} one at a time, at most every {INTERVAL_SECONDS * 1000:.0f} ms, "
+            "each on a new connection. While they got no response, further ones followed at growing intervals. The "
+            f"longest interval was {seconds(result.app.resolution)}. "
+            "A request is successful if it receives a complete "
             f"response with a status from 200 to 399 within {APP_SECONDS:g} s. Redirects are not followed. "
             "Percentiles include only successful requests."
         )

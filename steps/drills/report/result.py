@@ -8,11 +8,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps.core.advice import Advice as NextStep
-from steps.core.advice import check_cluster
+from steps.core.advice import check_cluster, manual
 from steps.core.report.reading import read_report
 from steps.drills.faults.evidence import new_primary_writable
 from steps.drills.faults.samples import GroupSnapshot
 from steps.drills.measurement import Measurement
+from steps.drills.report._catching_up import catch_up_advice
 from steps.drills.report.advice import Advice, advise
 from steps.drills.report.slowness import DegradedPeriod, degraded_periods
 from steps.drills.report.timeline import Band, Timeline, bands, timeline
@@ -90,10 +91,14 @@ class Result:
         """A health check if the cluster may not have recovered, then the recommendations."""
         m, v, sentence = self.measurement, self.verification, self.verdict.sentence
         found = [each.next_step(m.cluster) for each in self.advice]
+        if self.verdict.warning:
+            action = "Check the application and its log. If it does not reconnect to MySQL, restart it."
+            found.insert(0, manual(action, "The application has not recovered."))
         if self.verdict.outcome == "PASS":
             return found
         if m.end != "recovered" or m.still_acting or v is None or v.lost or v.diverged or v.unchecked:
             found.insert(0, check_cluster(m.cluster, sentence))
+            sentence = "The report has the timeline and the state of each member."
         return [*found, read_report(m.run, m.namespace, sentence)]
 
 
@@ -121,6 +126,22 @@ def evaluate(measurement: Measurement, verification: Verification | None) -> Res
         application.summarize(url, measurement.requests, fault_at, recovered_at, measurement.ended_at) if url else None
     )
     slow = degraded_periods(measurement.of_kind("write"), fault_at, measurement.ended_at, states, pods)
+    verdict = judge(measurement, writes, verification, slow, app)
+    advice = advise(
+        measurement.fault,
+        events,
+        measurement.settings,
+        writes.longest,
+        worst_writer,
+        cluster=measurement.cluster,
+        writable_at=new_primary_writable(measurement.target, evidence),
+        outage=measurement.target.outage,
+        namespace=measurement.namespace,
+    )
+    if verdict.outcome == "FAIL" and (catch_up := catch_up_advice(measurement, evidence.snapshots, verification)):
+        # Advice on a faster failover would distract from the cause, unless the failover was too slow as well.
+        was_too_slow = writes.longest > measurement.parameters["max_write_downtime_seconds"]
+        advice = (catch_up, *advice) if was_too_slow else (catch_up,)
     return Result(
         measurement=measurement,
         verification=verification,
@@ -134,18 +155,8 @@ def evaluate(measurement: Measurement, verification: Verification | None) -> Res
         bands=states,
         pods=pods,
         new_primary=elected_pod,
-        verdict=judge(measurement, writes, verification, slow, app),
-        advice=advise(
-            measurement.fault,
-            events,
-            measurement.settings,
-            writes.longest,
-            worst_writer,
-            cluster=measurement.cluster,
-            writable_at=new_primary_writable(measurement.target, evidence),
-            outage=measurement.target.outage,
-            namespace=measurement.namespace,
-        ),
+        verdict=verdict,
+        advice=advice,
         write_latency=_latency(measurement.of_kind("write"), fault_at),
         read_latency=_latency(measurement.of_kind("read"), fault_at),
     )
@@ -185,7 +196,7 @@ def to_json(result: Result) -> dict[str, Any]:
 
     The top-level keys are:
 
-    - ``schema``, ``verdict``, ``sentence``, ``reasons``, ``advice``, ``next``.
+    - ``schema``, ``verdict``, ``sentence``, ``warning``, ``reasons``, ``advice``, ``next``.
     - ``run``, ``namespace``, ``cluster``, ``fault``, ``plan``, ``started_at``, ``new_primary``.
     - ``numbers``: durations in seconds and counts, or null if not measured.
     - ``timeline`` and ``phases``: times are seconds after the fault, or null if an event was not observed.
@@ -207,6 +218,7 @@ def to_json(result: Result) -> dict[str, Any]:
         "schema": SCHEMA,
         "verdict": result.verdict.outcome,
         "sentence": result.verdict.sentence,
+        "warning": result.verdict.warning,
         "reasons": list(result.verdict.reasons),
         "run": m.run,
         "namespace": m.namespace,

@@ -46,6 +46,8 @@ class DrillReportOutputs:
     json: Path = artifact("JSON report.", "report.json")
     xml: Path = artifact("JUnit XML report.", "report.xml")
     verification: Path | None = artifact("Row count of each member and list of missing writes.", VERIFICATION)
+    warning: str = parameter("Set if the application was still unavailable at the end.", is_global=True, default="")
+    write_outages: int = parameter("Number of times that writes stopped for 0.5 s or more.", is_global=True, default=0)
 
 
 @step("drill-report")
@@ -97,6 +99,8 @@ def write(result: Result, folder: Path) -> DrillReportOutputs:
         json=json_path,
         xml=xml,
         verification=None,
+        warning=result.verdict.warning,
+        write_outages=len(result.writes.outages),
     )
 
 

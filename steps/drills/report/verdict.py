@@ -6,7 +6,7 @@ The first rule that matches decides the verdict:
 2. INVALID (inconclusive) if there is no proof that the fault ended.
 3. ABORTED if the drill was stopped early.
 4. INVALID if there is no proof that the fault took effect, or a gap in the measurement could have changed the result.
-5. FAIL if write downtime exceeded the budget, redundancy was not restored in time, or a member could not be checked.
+5. FAIL if a downtime exceeded its budget, redundancy was not restored in time, or a member could not be checked.
 6. PASS otherwise.
 """
 
@@ -31,11 +31,15 @@ class Verdict:
     Attributes:
         sentence: The headline. After a failure, it is the reason for the failure.
         reasons: Sentences that explain the verdict, followed by other notable facts.
+        warning: A problem that needs attention whatever the outcome is. The headline starts with it.
+        app_failure: The reason why the application did not meet its budget, if it did not.
     """
 
     outcome: Outcome
     sentence: str
     reasons: tuple[str, ...]
+    warning: str = ""
+    app_failure: str = ""
 
 
 def judge(
@@ -47,14 +51,21 @@ def judge(
 ) -> Verdict:
     """Determine the verdict of a drill.
 
-    `verification` is None if the writes were not verified. Slow periods (`slow`) and the application's availability
-    (`app`) are reported but do not affect the verdict.
+    `verification` is None if the writes were not verified. Slow periods (`slow`) do not affect the verdict. The
+    application's availability (`app`) does so only if it has a budget.
     """
     budget = float(measurement.parameters["max_write_downtime_seconds"])
     allowed = int(measurement.parameters["max_lost_writes"])
     lost = len(verification.lost) if verification else None
     failed = _failures(measurement, writes, verification, budget, allowed)
     gaps = _gaps(measurement, writes, verification, budget)
+    app_budget = measurement.parameters.get("max_app_downtime_seconds")
+    app_failure = ""
+    if app is not None and app_budget is not None:
+        app_failure = _app_failure(app, app_budget)
+        gaps += _stall_gaps(measurement, app.downtime, app_budget, "application")
+    if app_failure:
+        failed.append(app_failure)
     landed = measurement.proof is not None
     diverged = verification.divergence if verification else ""
     if diverged or (lost is not None and lost > allowed):
@@ -96,7 +107,24 @@ def judge(
     if outcome is Outcome.FAIL and failed:
         reasons.sort(key=lambda reason: reason not in failed)
         summary = summary if diverged else " ".join(failed)
-    return Verdict(outcome, summary, tuple(reasons))
+    warning = _warning(app)
+    headline = " ".join(filter(None, [warning, summary, _repeated_stops(writes)]))
+    return Verdict(outcome, headline, tuple(reasons), warning, app_failure)
+
+
+def _warning(app: HttpAvailability | None) -> str:
+    if app is None or not app.is_down:
+        return ""
+    duration = seconds(app.downtime.outages[-1].downtime)
+    return f"Warning: the application was still unavailable when the drill ended, after {duration} of downtime."
+
+
+def _app_failure(app: HttpAvailability, budget: float) -> str:
+    if app.downtime.longest > budget:
+        return f"Application downtime was {seconds(app.downtime.longest)}; the budget is {seconds(budget)}."
+    if app.is_down:
+        return f"The application did not recover, so it did not meet its budget of {seconds(budget)}."
+    return ""
 
 
 def _no_proof(measurement: Measurement) -> str:
@@ -138,26 +166,38 @@ def _gaps(measurement: Measurement, writes: Downtime, verification: Verification
         reasons.append("No client attempted a write.")
     if verification is None:
         reasons.append("The writes were not verified.")
+    return reasons + _stall_gaps(measurement, writes, budget, "write")
+
+
+def _stall_gaps(measurement: Measurement, downtime: Downtime, budget: float, kind: str) -> list[str]:
     # A stall of the measuring process can make an outage look longer than it was, but never shorter.
     # Report stalls of the measuring process only if they could explain why the downtime budget was exceeded.
-    if writes.worst is not None and writes.longest > budget:
-        stalled = sum(stall.overlap(writes.worst.start, writes.worst.end) for stall in measurement.stalls)
-        if writes.longest - stalled <= budget:
-            reasons.append(
-                f"The measuring process stalled for {seconds(stalled)} of the {seconds(writes.longest)} of write "
-                "downtime, so the budget may have been met."
-            )
-    return reasons
+    if downtime.worst is None or downtime.longest <= budget:
+        return []
+    stalled = sum(stall.overlap(downtime.worst.start, downtime.worst.end) for stall in measurement.stalls)
+    if downtime.longest - stalled > budget:
+        return []
+    reason = (
+        f"The measuring process stalled for {seconds(stalled)} of the {seconds(downtime.longest)} of {kind} "
+        "downtime, so the budget may have been met."
+    )
+    return [reason]
+
+
+def _repeated_stops(writes: Downtime) -> str:
+    others = len(writes.outages) - 1
+    if others < 1 or writes.total - writes.longest < 1.0:
+        return ""
+    return (
+        f"Besides the longest outage, writes stopped {'once more' if others == 1 else f'{others} more times'}, "
+        f"for {seconds(writes.total - writes.longest)} in total."
+    )
 
 
 def _notes(writes: Downtime, verification: Verification | None) -> list[str]:
     notes = []
-    if len(writes.outages) > 1 and writes.total - writes.longest >= 1.0:
-        others = len(writes.outages) - 1
-        notes.append(
-            f"Besides the longest outage, writes stopped {'once more' if others == 1 else f'{others} more times'}, "
-            f"for {seconds(writes.total - writes.longest)} in total."
-        )
+    if repeated := _repeated_stops(writes):
+        notes.append(repeated)
     if verification and verification.in_doubt:
         notes.append(
             f"{counted(verification.in_doubt, 'write').capitalize()} in doubt (outcome unknown to the client): "

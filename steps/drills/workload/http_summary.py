@@ -10,6 +10,7 @@ import math
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 from typing import Any
 
 from steps.core.report.text import counted_or_no
@@ -50,6 +51,8 @@ class HttpAvailability:
         slowest: Longest duration of a request after the fault, in seconds, including pending requests.
         spans: Statistics for the periods `before`, `during` and `after` the fault. The `during` period ends with the
             last timeline event or the last outage, whichever is later.
+        is_down: Whether the application was still unavailable at the end. One slow response does not count as that.
+        resolution: Longest time between the starts of two requests, in seconds.
     """
 
     url: str
@@ -61,6 +64,8 @@ class HttpAvailability:
     first_error: Request | None
     slowest: float
     spans: dict[str, Span]
+    is_down: bool = False
+    resolution: float = 0.0
 
     def sentence(self) -> str:
         """Summarize the application's availability in one sentence."""
@@ -90,7 +95,12 @@ def summarize(
     recovered_by = max([recovered_at, *(outage.end for outage in outage_times.outages)])
     kinds = Counter(request.kind for request in failures)
     before = [request for request in requests if request.end is not None and request.end <= fault_at]
+    last_good = max(good, default=0.0)
+    has_failed_since = any(request.end is not None and request.end > last_good for request in failures)
+    starts = sorted(request.start for request in requests)
     return HttpAvailability(
+        is_down=outage_times.open and has_failed_since,
+        resolution=max((later - earlier for earlier, later in pairwise(starts)), default=0.0),
         url=url,
         downtime=outage_times,
         requests=len(after_fault),
@@ -137,6 +147,7 @@ def to_json(availability: HttpAvailability, fault_at: float) -> dict[str, Any]:
         if first_error
         else None,
         "slowest_seconds": round(availability.slowest, 3),
+        "resolution_seconds": round(availability.resolution, 3),
         "spans": {
             name: {key: round(value, 4) if isinstance(value, float) else value for key, value in vars(span).items()}
             for name, span in availability.spans.items()

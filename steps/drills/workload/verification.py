@@ -20,6 +20,7 @@ from steps.core.errors import BadParameters, Temporary
 from steps.core.log import log
 from steps.core.polling import poll
 from steps.core.threads import map_in_threads
+from steps.drills.workload._backlog import describe_backlog
 from steps.drills.workload.attempts import Outcome
 from steps.drills.workload.write_clients import ClientHistory
 
@@ -42,7 +43,7 @@ class LedgerCopy:
         role: PRIMARY or SECONDARY.
         state: Member state in the majority's view.
         caught_up: Whether the member applied all of the primary's transactions in time.
-        seconds: Time that the member needed to catch up.
+        seconds: Time that the member needed to catch up, or for which it was awaited in vain.
         rows: Number of this run's rows on the member.
         note: Reason why the member was not read. Empty if it was read.
     """
@@ -55,6 +56,11 @@ class LedgerCopy:
     seconds: float
     rows: int
     note: str = ""
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether the member was not read because it was still applying transactions."""
+        return self.state == "RECOVERING" or (not self.caught_up and self.seconds > 0)
 
 
 @dataclass(frozen=True)
@@ -186,12 +192,20 @@ def verify(kube: Kube, record: ClientHistory, *, keep_ledger: bool = False) -> V
         log("primary-missing", group=topology.summary())
         return replace(compare(record, [], {}, topology.expected), unchecked=[topology.summary(), *unreachable])
     copies, ids_by_pod, diverged = _read_and_keep_evidence(topology, credentials, record.run, CATCH_UP_SECONDS)
+    copies = [_with_backlog(copy, topology, credentials) for copy in copies]
     for copy in copies:
         log("member-read", pod=copy.pod, rows=copy.rows, caught_up=copy.caught_up, note=copy.note)
     if keep_ledger:
         with session(topology.primary.address, SERVER_PORT, credentials, what=topology.primary.pod) as primary:
             rows.keep(primary, record.run)
     return replace(compare(record, copies, ids_by_pod, topology.expected), diverged=diverged)
+
+
+def _with_backlog(copy: LedgerCopy, topology: Topology, credentials: Credentials) -> LedgerCopy:
+    member = topology.member_in_pod(copy.pod)
+    if not copy.is_behind or member is None or topology.primary is None:
+        return copy
+    return replace(copy, note=f"{copy.note} ({describe_backlog(member, topology.primary, credentials)})")
 
 
 def clear_unless_diverged(
@@ -271,9 +285,8 @@ def _read(
             has_caught_up = wait_for_gtids(connection, executed, catch_up_seconds)
             seconds = round(time.monotonic() - started, 3)
             if not has_caught_up:
-                return replace(
-                    base, note=f"the member did not catch up with the primary within {catch_up_seconds} s"
-                ), None
+                note = f"the member did not catch up with the primary within {catch_up_seconds} s"
+                return replace(base, seconds=seconds, note=note), None
             ids = rows.ids(connection, run)
             return LedgerCopy(base.pod, base.server, role, base.state, True, seconds, len(ids)), ids
     except (Temporary, mysql.connector.Error) as error:

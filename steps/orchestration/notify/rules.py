@@ -132,6 +132,8 @@ class Rules:
             self._auto_repair(run, at)
         elif run.labels.get(TRIGGER_LABEL) == AUTO_REPAIR and run.outputs.get("approved-at"):
             self.messages.append(self.wording.success(run))  # auto-repair has not waited for the approval.
+        elif run.outputs.get("warning") and not run.game_day:
+            self.messages.append(self.wording.warning(run))
         elif not (has_recovered or has_findings or run.game_day):
             # With `notify-successes: on`, report only the runs that target a cluster.
             # Scheduler runs have no cluster, and reporting their successes would send a message every few minutes.

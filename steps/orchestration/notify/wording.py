@@ -94,7 +94,7 @@ class Wording:
             advice = advice if reasons else _ADVICE[20]
         else:
             outcome = "failed"
-        text = f"The run {run.name} {outcome}. {history}"
+        text = f"{run.outputs.get('warning', '')} The run {run.name} {outcome}. {history}"
         return self.message(run, run.key("failed"), PROBLEM, f"{run.title} {outcome}", text, why=cause, advice=advice)
 
     def recovery(self, run: Run, count: int, since: str) -> Message:
@@ -106,6 +106,14 @@ class Wording:
         results = [f"{name}: {run.outputs[name]}" for name in ("verdict", "backup", "summary") if run.outputs.get(name)]
         text = f"The run {run.name} succeeded{' (' + ', '.join(results) + ')' if results else ''}."
         return self.message(run, run.key("succeeded"), INFORMATION, f"{run.title} succeeded", text)
+
+    def warning(self, run: Run) -> Message:
+        """Build the message for a successful run that has the output `warning`."""
+        text = f"{run.outputs['warning']} The run {run.name} succeeded."
+        advice = "".join(self._next(entry) for entry in loads(run.outputs.get(NEXT, ""))[:1])
+        return self.message(
+            run, run.key("warning"), ATTENTION, f"{run.title} ended with a warning", text, advice=advice
+        )
 
     def findings(self, run: Run, cluster: str, findings: Sequence[Object], history: str = "") -> Message:
         share = 900 // len(findings[:5])

@@ -39,7 +39,7 @@ def report(move: Move, namespace: str, details: Sequence[str] = (), failure: str
     if failure:
         verdict = Outcome.FAIL
         result = f"{move.cluster} was opened at {address}, but the cut-over failed. {failure}"
-        advice.insert(0, check_cluster(move.cluster))
+        advice.insert(0, check_cluster(move.cluster, result))
     offer(*advice)
     frame = {
         "verdict": verdict.value,

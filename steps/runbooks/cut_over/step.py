@@ -177,7 +177,9 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
         if not topology.is_whole and MISSING_MEMBERS not in accepted:
             reason = f"not all members are ONLINE ({topology.summary()})"
             cure = f"repair the cluster, or set accept={MISSING_MEMBERS}"
-            return Plan(refusals=[f"{reason}: {cure}"], advice=[check_cluster(self.cluster)])
+            return Plan(
+                refusals=[f"{reason}: {cure}"], advice=[check_cluster(self.cluster, "Not all members are ONLINE.")]
+            )
         target = Target(topology.primary.address, self.credentials)
         with open_channel(target, move) as channel:
             return self._plan_switch(found, target, channel)

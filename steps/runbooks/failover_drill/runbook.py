@@ -19,7 +19,7 @@ RUNBOOK = Declaration(
     webhook=(
         *("cluster", "fault", "survivor", "dry-run", "hold-seconds", "max-write-downtime-seconds", "max-lost-writes"),
         *("steady-seconds", "settle-seconds", "timeout-seconds", "write-interval-ms", "writers", "readers"),
-        "keep-ledger",
+        *("keep-ledger", "max-app-downtime-seconds"),
     ),
 )
 

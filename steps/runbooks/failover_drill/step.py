@@ -17,12 +17,12 @@ from steps.core.declare import option_field, parameter, step
 from steps.core.log import log
 from steps.core.termination import stop_on_sigterm
 from steps.drills import options as drill_options
+from steps.drills._application import application_of
 from steps.drills.faults.registry import get_fault
 from steps.drills.guards import describe_plan, read_facts, require_safe
 from steps.drills.measurement import MeasureOutputs, save_outputs
 from steps.drills.run import reporting_refusal, run_drill
 from steps.drills.target import choose_target, require_preconditions
-from steps.drills.workload.app_endpoint import find_app_endpoint
 from steps.drills.workload.http_clients import require_answers
 
 
@@ -87,7 +87,7 @@ def drill_preflight(options: FailoverPreflightOptions) -> DrillPreflightOutputs:
         backups = judge_backups(backup_status(resource, read_backups([resource])))
         summary = "; ".join(f"{finding.check}: {finding.seen}" for finding in backups)
         plan += f" Backup status: {summary or 'no backups are configured (label tiphys.dev/backups)'}."
-    if app_endpoint := find_app_endpoint(kube, options.cluster, options.app_url, verify_tls=options.app_verify_tls):
+    if app_endpoint := application_of(kube, options):
         plan += f" Application monitoring: {require_answers(app_endpoint)}."
     needs_approval = facts.production and not options.dry_run
     if needs_approval:

@@ -51,6 +51,7 @@ def context(result: Result, pages: frozenset[int]) -> dict[str, Any]:
         "result": result,
         "state": result.state,
         "verdict": result.outcome.value,
+        "has_warning": bool(result.warning),
         "sentence": result.sentence,
         "program": version("tiphys"),
         "mark": MARKS[result.outcome],

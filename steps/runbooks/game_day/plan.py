@@ -31,6 +31,7 @@ FIXED = ("namespace", "cluster", "workflow", "fault", "dry-run", "keep-ledger")
 NOT_COMPARED = (
     "max-write-downtime-seconds",
     "max-lost-writes",
+    "max-app-downtime-seconds",
     "steady-seconds",
     "settle-seconds",
     "timeout-seconds",

@@ -35,6 +35,7 @@ class GameDayReportOutputs:
     html: Path | None = artifact("HTML report.", "report.html")
     json: Path | None = artifact("JSON report.", "report.json")
     xml: Path | None = artifact("JUnit XML report.", "report.xml")
+    warning: str = parameter("Set if a drill left the application unavailable.", is_global=True, default="")
 
 
 @dataclass(frozen=True)
@@ -114,7 +115,8 @@ def make(
     if result.outcome is not Outcome.PASS:
         check = advice.check_cluster(day_state.cluster, result.sentence)
         advice.offer(check, read_report(day_state.game_day, day_state.namespace, "The game day did not pass."))
-    for drill in result.drills:
+    # A notification shows only the first advice, which must belong to the warning.
+    for drill in sorted(result.drills, key=lambda drill: not (drill.report or {}).get("warning")):
         advice.offer(*advice.loads(json.dumps((drill.report or {}).get("next", []))))
     passed = sum(drill.verdict == Outcome.PASS for drill in result.drills)
     outputs = GameDayReportOutputs(
@@ -126,5 +128,6 @@ def make(
         html=html,
         json=json_path,
         xml=xml,
+        warning=result.warning,
     )
     return outputs, result

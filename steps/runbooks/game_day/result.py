@@ -103,6 +103,7 @@ class Result:
         score: Score from 0 to 100.
         sentence: One-sentence summary of the result.
         reasons: Sentences that explain the verdict.
+        warning: The warning of the last drill that has one. `sentence` starts with it.
     """
 
     state: State
@@ -113,6 +114,7 @@ class Result:
     outcome: Outcome
     sentence: str
     reasons: Sequence[str]
+    warning: str = ""
 
 
 def records_of(state: State, reports: Mapping[int, Mapping[str, Any] | None]) -> dict[int, Record]:
@@ -155,6 +157,7 @@ def evaluate(
         outcome = Outcome.PASS
     reasons = [*failed, *others] or ["Every drill passed, and the cluster was steady before and after each one."]
     reasons += _regressions(drills) if not criteria.fail_on_regression else []
+    warning = _warning(drills)
     return Result(
         state,
         criteria,
@@ -162,9 +165,17 @@ def evaluate(
         _trends(drills, own, history, state.cluster_uid),
         points,
         outcome,
-        _sentence(outcome, drills, points),
+        f"{warning} {_sentence(outcome, drills, points)}".strip(),
         reasons,
+        warning,
     )
+
+
+def _warning(drills: Sequence[Drill]) -> str:
+    for drill in reversed(drills):
+        if warning := (drill.report or {}).get("warning"):
+            return f"{warning.removesuffix('.')} (drill {drill.number}, {drill.entry.fault})."
+    return ""
 
 
 def _drill(

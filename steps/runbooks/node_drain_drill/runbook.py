@@ -14,7 +14,7 @@ RUNBOOK = Declaration(
     webhook=(
         *("cluster", "switchover-first", "eviction-seconds", "dry-run", "hold-seconds", "spread-members"),
         *("max-write-downtime-seconds", "max-lost-writes", "steady-seconds", "settle-seconds", "timeout-seconds"),
-        *("write-interval-ms", "writers", "readers", "keep-ledger"),
+        *("write-interval-ms", "writers", "readers", "keep-ledger", "max-app-downtime-seconds"),
     ),
 )
 

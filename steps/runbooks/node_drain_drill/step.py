@@ -20,6 +20,7 @@ from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.report.text import wrapped
 from steps.core.termination import stop_on_sigterm
+from steps.drills._application import application_of
 from steps.drills.faults.drain.fault import DrainNode
 from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
 from steps.drills.faults.drain.plan import plan, scope
@@ -28,7 +29,6 @@ from steps.drills.guards import read_facts, require_safe
 from steps.drills.measurement import MeasureOutputs, save_outputs
 from steps.drills.options import DrillOptions, MeasureOptions
 from steps.drills.run import reporting_refusal, run_drill
-from steps.drills.workload.app_endpoint import find_app_endpoint
 from steps.drills.workload.http_clients import require_answers
 from steps.runbooks.node_drain_drill import options as drain_options
 
@@ -140,7 +140,7 @@ def drain_preflight(options: DrainPreflightOptions) -> DrainPreflightOutputs:
     text = plan(
         facts, inventory, requested, fault.seconds, hands_over=fault.hands_over, dry_run=dry_run, backups=backups
     )
-    if app_endpoint := find_app_endpoint(kube, options.cluster, options.app_url, verify_tls=options.app_verify_tls):
+    if app_endpoint := application_of(kube, options):
         text += f"\n{'users':<11}{require_answers(app_endpoint)}"
     needs_approval = facts.production and not dry_run
     if needs_approval:

@@ -110,6 +110,19 @@ def back_up(**options):
 
 
 @pytest.mark.variation
+def test_blocked_member_is_reported_with_its_backlog(kube, group, monkeypatch):
+    monkeypatch.setattr("steps.drills.workload.verification.CATCH_UP_SECONDS", 3)
+    write_ledger(group, "run-1")
+    with session(group[2].address, 3306, ROOT) as blocker:
+        query(blocker, "LOCK TABLES tiphys.ledger READ")
+        for number in range(7):
+            sql(group[0], f"INSERT INTO tiphys.ledger VALUES ('run-1', 1, {number})")
+        [copy] = [each for each in verify(kube, ThreeWrites()).copies if each.pod == "demo-2"]
+    undo("run-1")
+    assert copy.is_behind and "demo-2 was 7 transactions behind and applied 0.0 per second" in copy.note
+
+
+@pytest.mark.variation
 @pytest.mark.parametrize("verified", [True, False], ids=["after-the-report", "after-termination"])
 def test_differing_rows_survive_undo_reap_and_a_later_run(kube, group, verified):
     write_ledger(group, "run-1")

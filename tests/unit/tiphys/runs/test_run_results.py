@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 from rich.console import Console
 
+from steps.clients.kube.failures import next_of
 from steps.core import advice
 from steps.core.declare import CORRECT_THE_REQUEST
 from tests.help.tiphys.runs_cli import node
@@ -12,7 +13,7 @@ from tiphys.runs.results import result
 from tiphys.runs.step_messages import StepMessages
 from tiphys.runs.wrapping import fitted
 
-REFUSAL = "Refused: the group has no majority"
+REFUSAL = "Refused: the group has no majority. Nothing was changed."
 
 
 def run(phase, nodes=(), **outputs):
@@ -46,6 +47,13 @@ def test_refusal_is_shown_once_and_idle_steps_are_hidden(capsys):
     for progress, ending in ((lines, summary(workflow, verbose=False)), (drawn, result(workflow))):
         text = " ".join((progress + "\n".join(map(str, ending))).split())
         assert text.count(REFUSAL) == 1 and "tiphys submit check-cluster" in text and "Correct" not in text
+        assert "1. Refused: the group has no majority. tiphys submit" in text
+
+
+def test_advice_after_a_killed_step_gives_the_cause():
+    workflow = run("Failed", [node("change", phase="Failed", message="OOMKilled (exit code 137)")])
+    [entry] = next_of(workflow)
+    assert "memory" in entry.reason
 
 
 def test_terminal_gets_the_result_first_and_figures_with_units():
