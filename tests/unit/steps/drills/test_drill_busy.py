@@ -70,7 +70,7 @@ def test_budget_without_an_application_is_rejected():
 
 @pytest.mark.parametrize("fault", ["crash", "drain-node"])
 def test_game_day_passes_the_budget_on_and_keeps_its_history(fault):
-    plain, limited = plan.read(f"{fault}, {fault}:app-url=http://webapp/;max-app-downtime-seconds=45")
+    plain, limited = plan.read(f"{fault}, {fault}:max-app-downtime-seconds=45")
     assert limited.given["max-app-downtime-seconds"] == "45"
     assert limited.like == plain.like
 

@@ -286,3 +286,10 @@ def test_junit_has_a_case_for_each_drill() -> None:
     }
     slower = slow(fail_on_regression=True)
     assert b'type="REGRESSION"' in junit.to_xml(slower)
+
+
+def test_warning_of_a_drill_leads_the_headline() -> None:
+    warned = report(1, "switchover") | {"warning": "Warning: it is down."}
+    found = result(reports={1: warned, 2: report(2, "crash")})
+    assert found.outcome is Outcome.PASS
+    assert found.sentence.startswith("Warning: it is down (drill 1, switchover). 2 of 2")

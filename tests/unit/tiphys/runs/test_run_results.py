@@ -13,7 +13,7 @@ from tiphys.runs.results import result
 from tiphys.runs.step_messages import StepMessages
 from tiphys.runs.wrapping import fitted
 
-REFUSAL = "Refused: the group has no majority. Nothing was changed."
+REFUSAL = "Refused: the group has no majority"
 
 
 def run(phase, nodes=(), **outputs):
@@ -36,7 +36,7 @@ def refused():
     return run("Failed", nodes)
 
 
-def test_refusal_is_shown_once_and_idle_steps_are_hidden(capsys):
+def test_refusal_is_repeated_only_as_a_reason_and_idle_steps_are_hidden(capsys):
     workflow = refused()
     ChangeLines(verbose=False).show(workflow, StepMessages(SimpleNamespace()))
     lines = capsys.readouterr().err
@@ -46,8 +46,8 @@ def test_refusal_is_shown_once_and_idle_steps_are_hidden(capsys):
     assert len(drawn.splitlines()) == 2
     for progress, ending in ((lines, summary(workflow, verbose=False)), (drawn, result(workflow))):
         text = " ".join((progress + "\n".join(map(str, ending))).split())
-        assert text.count(REFUSAL) == 1 and "tiphys submit check-cluster" in text and "Correct" not in text
-        assert "1. Refused: the group has no majority. tiphys submit" in text
+        assert text.count(REFUSAL) == 2 and "tiphys submit check-cluster" in text and "Correct" not in text
+        assert f"1. {REFUSAL} tiphys submit" in text
 
 
 def test_advice_after_a_killed_step_gives_the_cause():
