@@ -116,7 +116,7 @@ class Client(threading.Thread):
         self._under_way: tuple[int, float] | None = None
         self._late: list[Connection] = []
         self._session_id = 0
-        self._abandoned: dict[str, tuple[int, str]] = {}  # The session ID and its statement, by server UUID.
+        self._abandoned: dict[str, tuple[int, int]] = {}  # The session ID and attempt number, by server UUID.
         self._is_slow = False
 
     def run(self) -> None:
@@ -186,7 +186,7 @@ class Client(threading.Thread):
             from_server = getattr(error, "sqlstate", None) is not None
             outcome = outcome_of_error(code, sent=sent, from_server=from_server)
             if outcome is Outcome.IN_DOUBT:
-                self._abandoned[self._server] = (self._session_id, self._statement(sequence))
+                self._abandoned[self._server] = (self._session_id, sequence)
             if self.record.kind == "read":
                 outcome = Outcome.REFUSED  # A read changes nothing, so it is never in doubt.
             late = sent and isinstance(error, ReadTimeoutError)
@@ -207,12 +207,14 @@ class Client(threading.Thread):
     def _wait_for_abandoned(self, connection: Connection) -> None:
         """Wait until the server has finished this client's previous statement, or raise `ReadTimeoutError`.
 
-        Only the server knows that. A Router may have closed the old connection, or may never deliver its response.
+        Without a late response, only the server knows that, because a Router may have lost the old connection.
         """
         if self._server not in self._abandoned:
             return
         deadline = self._clock() + ANSWER_SECONDS
-        while query(connection, _IS_RUNNING, self._abandoned[self._server]):
+        session_id, sequence = self._abandoned[self._server]
+        statement = self._statement(sequence)
+        while not self.record.attempts[sequence].late and query(connection, _IS_RUNNING, [session_id, statement]):
             if self._stopped.wait(self._interval) or self._clock() > deadline:
                 raise ReadTimeoutError(errno=ER_QUERY_TIMEOUT)
         del self._abandoned[self._server]
