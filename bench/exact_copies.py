@@ -2,7 +2,7 @@
 
 Each dump and load runs in its own process, against one server and one S3 server.
 
-Usage: ``python bench/exact_copies.py json`` or ``... indexes``. Prints one JSON line.
+Usage: ``python bench/exact_copies.py json``, ``... large-json`` or ``... indexes``. Prints one JSON line.
 """
 
 from __future__ import annotations
@@ -11,9 +11,12 @@ import json
 import subprocess
 import sys
 import tempfile
+import time
+from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from timeit import timeit
 
 import click
 
@@ -21,6 +24,12 @@ sys.path.insert(0, str(PROJECT := Path(__file__).parents[1]))
 
 from restore import s3_environment, s3_server
 
+from steps.backups.comparison.checksums import read_checksum
+from steps.backups.comparison.inventory import read_inventory
+from steps.backups.dump_format.json_types import read_types
+from steps.backups.dump_format.key_ranges import KeyRange
+from steps.backups.dump_format.row_reader import SESSION_SQL
+from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import query, session
 from tests.help.mysql.group import MEMBER, ROOT, mysql_group
 
@@ -34,22 +43,24 @@ from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.s3.bucket import Bucket
 from steps.clients.mysql.connection import Credentials
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.step import BackupJob, back_up
 
 action, address, name, room, *login = sys.argv[1:]
 ROOT = Credentials(*login)
-if action == "dump":
+if action != "load":
     from tests.help.backups.server import alone
 bucket, started = Bucket.from_environment(connections=20), time.monotonic()
-if action == "dump":
-    name = back_up(alone(address, f"b{time.time_ns()}"), ROOT, bucket, "tiphys", Selection(("b",)), parallel=4)[0].name
+if action != "load":
+    topology = alone(address, f"b{time.time_ns()}")
+    job = BackupJob(topology, ROOT, bucket, "tiphys", Selection(("b",)), 4, exact_json=action == "dump")
+    name = back_up(job)[0].name
 else:
     target = Target(address, ROOT, **({"sort_room": lambda: int(room)} if room else {}))
     assert restore_from(S3Source(bucket, backup_prefix(name)), target, name=name, only=["b"]).verdict == "complete"
 seconds, peak = time.monotonic() - started, re.search("VmHWM:(.*)kB", Path("/proc/self/status").read_text())[1]
 print(json.dumps({"name": name, "seconds": round(seconds, 2), "peak_mib": int(peak) // 1024}))
 """
-"""One dump or load."""
+"""One "dump", "inexact dump" or "load"."""
 
 _OBJECT = "'id', i, 'name', LEFT(SHA2(i, 256), 32), 'tags', JSON_ARRAY('a', 'bb'), 'active', TRUE, 'city', 'Lisbon'"
 COLUMNS = {
@@ -114,6 +125,44 @@ def documents(rows: int, rounds: int) -> None:
         load = run(environment, "load", dumps["typed"]["name"])
     ratios = {case: round(each["seconds"] / dumps["no JSON"]["seconds"], 2) for case, each in dumps.items()}
     print(json.dumps({"bench": "json", "rows": rows, "dump": dumps, "typed load": load, "ratio": ratios}))
+
+
+def measure_document(environment: dict[str, str], objects: int, rounds: int) -> dict[str, float]:
+    """Return the seconds for each way to read one document. Those of a process include the start of Python."""
+    fill("id INT PRIMARY KEY, doc JSON", "", 0)
+    execute(
+        f"SET sql_log_bin = 0, cte_max_recursion_depth = {objects}",
+        f"INSERT INTO b.t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {objects})"
+        " SELECT 1, JSON_ARRAYAGG(JSON_OBJECT('a', i, 'b', 'xyz', 'c', JSON_ARRAY(1, 2))) FROM n",
+    )
+    samples = defaultdict(list)
+    with session(MEMBER, 3306, ROOT, read_timeout=900) as connection:
+        query(connection, SESSION_SQL)
+        inventory = read_inventory(connection, Selection(("b",)))
+        (table,) = (inventory.rows_of(name, json_types=True) for name in inventory.tables)
+        for _ in range(rounds):
+            samples["types"].append(timeit(lambda: list(read_types(connection, table, "")), number=1))
+            samples["checksum"].append(timeit(lambda: read_checksum(connection, table, KeyRange()), number=1))
+            for action in ("dump", "inexact dump"):
+                started = time.monotonic()
+                samples[action].append(run(environment, action)["seconds"])
+                samples[f"{action} process"].append(time.monotonic() - started)
+    return {name: round(min(seconds), 3) for name, seconds in samples.items()}
+
+
+@main.command("large-json")
+@click.option("--objects", default=110_000, help="Number of objects in the document. The default gives 4.3 MB.")
+@click.option("--rounds", default=3, help="Number of measurements. The fastest counts.")
+def large_document(objects: int, rounds: int) -> None:
+    """Read one large document and one of a tenth of its size, with and without their types."""
+    with servers() as environment:
+        small = measure_document(environment, objects // 10, rounds)
+        large = measure_document(environment, objects, rounds)
+    ratios = {
+        "ten times the size": {name: round(large[name] / small[name], 2) for name in ("types", "checksum", "dump")},
+        "exact-json": {name: round(large[name] / large[f"inexact {name}"], 2) for name in ("dump", "dump process")},
+    }
+    print(json.dumps({"bench": "large-json", "objects": objects, "small": small, "large": large, "ratio": ratios}))
 
 
 @main.command()

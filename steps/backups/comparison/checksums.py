@@ -13,8 +13,9 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import Any, NamedTuple
 
+from steps.backups.dump_format._json_outline import outline_sql
 from steps.backups.dump_format.columns import Column, as_text
-from steps.backups.dump_format.json_types import json_columns, types_sql
+from steps.backups.dump_format.json_types import CODES, json_columns
 from steps.backups.dump_format.key_ranges import KeyRange, Value, can_split_by, parse_value, value_sql
 from steps.backups.dump_format.row_reader import TableSource
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
@@ -92,7 +93,8 @@ def row_hash_sql(table: TableSource) -> str:
     """Return the SQL expression for the hash of one row."""
     row = "".join(f"{_value_sql(column)}, ',', " for column in table.columns)
     for column in json_columns(table).values() if table.json_types else ():
-        row += f"CAST(SHA2({types_sql(table, column)}, 256) AS BINARY), "
+        outline = outline_sql(f"{quoted(table.table)}.{quoted(column)}", CODES)
+        row += f"CAST(SHA2({outline}, 256) AS BINARY), "
     return f"CAST(CONV(LEFT(SHA2(CONCAT({row}''), 256), 16), 16, 10) AS UNSIGNED)"
 
 

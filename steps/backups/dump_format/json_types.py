@@ -7,8 +7,10 @@ scalar except null, in the order of the text. It ends at the last typed value, s
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Iterator
 
+from steps.backups.dump_format._json_outline import codes_in_text_order, outline_sql
 from steps.backups.dump_format.result_set import PLAIN, read_blocks
 from steps.backups.dump_format.row_reader import TableSource
 from steps.clients.mysql.connection import Connection, quoted
@@ -29,7 +31,10 @@ CODES = {
 LONGEST_DOUBLE = 15
 """Every server parses a double exactly if it has no exponent and at most this many characters."""
 
+_OUTLINE = re.compile(rb"=([^\t\n]*)")
 _LONG_LINE_BYTES = 1024 * 1024
+_SMALL_DOCUMENT_BYTES = 16 * 1024
+"""Up to this size, the server puts the codes in order faster than the step does."""
 
 
 def json_columns(source: TableSource) -> dict[int, str]:
@@ -38,7 +43,10 @@ def json_columns(source: TableSource) -> dict[int, str]:
 
 
 def types_sql(source: TableSource, column: str) -> str:
-    """Return the SQL for the codes of a column's document. The session must have run `SESSION_SQL`."""
+    """Return the SQL for the codes of a column's document. The session must have run `SESSION_SQL`.
+
+    Use it only for small documents. The server removes duplicates from the path's matches, which takes quadratic time.
+    """
     cases = " ".join(f"WHEN '{kind}' THEN '{code}'" for kind, code in CODES.items())
     codes = f"GROUP_CONCAT(CASE JSON_TYPE(tiphys_value) {cases} ELSE '{ORDINARY}' END SEPARATOR '')"
     # `[0]` also matches a value that is not an array, so this path gives every scalar once, in the order of the text.
@@ -50,9 +58,18 @@ def types_sql(source: TableSource, column: str) -> str:
 
 def read_types(connection: Connection, source: TableSource, clauses: str) -> Iterator[bytes]:
     """Yield the lines of a types file in blocks. `clauses` is the SQL after FROM that selects and orders the rows."""
-    selected = [types_sql(source, column) for column in json_columns(source).values()]
+    selected = [_codes_or_outline_sql(source, column) for column in json_columns(source).values()]
     sql = f"SELECT {', '.join(selected)} FROM {source.origin}{clauses}"
-    return (bytes(block.data) for block in read_blocks(connection, sql, [PLAIN] * len(selected)))
+    rest = b""
+    for block in read_blocks(connection, sql, [PLAIN] * len(selected)):
+        lines, end, rest = (rest + block.data).rpartition(b"\n")
+        yield _OUTLINE.sub(lambda match: codes_in_text_order(match[1]), lines + end)
+
+
+def _codes_or_outline_sql(source: TableSource, column: str) -> str:
+    document = f"{quoted(source.table)}.{quoted(column)}"
+    outline = f"CONCAT('=', {outline_sql(document, CODES)})"
+    return f"IF(JSON_STORAGE_SIZE({document}) > {_SMALL_DOCUMENT_BYTES}, {outline}, {types_sql(source, column)})"
 
 
 def split_lines(blocks: Iterable[bytes], needed: Collection[int] | None = None) -> Iterator[bytes]:

@@ -7,6 +7,7 @@ import zstandard
 
 from steps.backups.comparison.checksums import read_checksum
 from steps.backups.comparison.inventory import read_inventory
+from steps.backups.dump_format import json_types
 from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import read_plan
@@ -74,6 +75,30 @@ def test_random_documents_keep_their_types_and_text(server, bucket, seeds):
     for seed in seeds:
         assert describe(server, f"docs.t{seed}") == before[seed], f"seed {seed}"
     assert problems(server, source, manifest) == []
+
+
+def test_outlines_give_the_released_types_files(server, bucket, monkeypatch):
+    seeds = range(16)
+    sql(server, *schema_statements(seeds))
+    with monkeypatch.context() as released:
+        released.setattr(json_types, "_codes_or_outline_sql", json_types.types_sql)
+        old, source = dump(server, bucket)
+    monkeypatch.setattr(json_types, "_SMALL_DOCUMENT_BYTES", 0)
+    new, _ = dump(server, bucket)
+    names = [name for name in old.files if name.endswith(".types")]
+    assert names and [new.files[name] for name in names] == [old.files[name] for name in names]
+    assert problems(server, source, old) == []
+
+
+@pytest.mark.variation
+def test_outline_that_spans_several_blocks(server, bucket):
+    item = "JSON_OBJECT('a', JSON_ARRAY(a.i, NULL, JSON_OBJECT(), 1.50), 'b', DATE'2026-01-02')"
+    insert = f"INSERT INTO plain {MANY} SELECT 3, JSON_ARRAYAGG({item}) FROM n a, n b WHERE b.i <= 130"
+    sql(server, *AUDIT[:2], *AUDIT[-2:], insert)
+    _, source = dump(server, bucket)
+    stored = [bucket.get(key) for key in sorted(bucket.keys(source.prefix)) if key.endswith(".types")]
+    content = zstandard.ZstdDecompressor().decompressobj().decompress(stored[-1])
+    assert content.split() == [b".ND" * 900 * 130]
 
 
 def test_computed_doubles_keep_their_digits(server, bucket):
