@@ -22,7 +22,8 @@ BLOCKED_SECONDS = 10.0
 CHECK_SECONDS = 0.5
 
 # An applier's wait is attributed to the snapshot if it has no lock request: in FLUSH TABLES, or if the Performance
-# Schema's instrument for metadata locks is disabled.
+# Schema's instrument for metadata locks is disabled. A reader never blocks an applier's row changes, which then wait
+# for a client's LOCK TABLES.
 _WAITERS = f"""
 SELECT t.name RLIKE '^thread/sql/(replica|slave)_' AS applier, w.lock_type, t.processlist_user, a.attr_name
 FROM performance_schema.threads t
@@ -34,7 +35,8 @@ WHERE t.processlist_id IN ({{waiting}}) AND (
     SELECT 1 FROM performance_schema.metadata_locks h
     JOIN performance_schema.threads holder ON holder.thread_id = h.owner_thread_id
     WHERE holder.processlist_id IN ({{holders}}) AND h.object_type = w.object_type
-      AND h.object_schema <=> w.object_schema AND h.object_name <=> w.object_name))
+      AND h.object_schema <=> w.object_schema AND h.object_name <=> w.object_name
+      AND NOT (h.lock_type = 'SHARED_READ' AND w.lock_type = 'SHARED_WRITE' AND t.name RLIKE '/(replica|slave)_')))
 """
 _WAITING = (
     "SELECT processlist_id FROM performance_schema.threads"
