@@ -88,8 +88,8 @@ class StoredCluster:
         partial = None
         for backup in self._usable(self._names[::-1]):
             if not backup.include:
-                return Result("", backup.begin, backup.name)
-            partial = partial or Result("", backup.begin, backup.name)
+                return Result("", backup.data_time, backup.name)
+            partial = partial or Result("", backup.data_time, backup.name)
         return partial
 
     def last_verification(self) -> Result | None:

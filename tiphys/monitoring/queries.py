@@ -126,7 +126,10 @@ def backup_limit(**matchers: str) -> str:
 
 
 def _backup_since_check(**matchers: str) -> str:
-    """Return a query for the start time of the last backup run, if that run finished after the last health check."""
+    """Return a query for the time of the last backup run's data, if that run finished after the last health check.
+
+    Old data makes the run seem to have finished earlier, so such a backup may count only from the next check.
+    """
     start = _recent(series(_BACKUP_RUN, **matchers))
     end = maximum(f"{start} + {_recent(series('tiphys_backup_duration_seconds'))}")
     return f"({maximum(start)} and {end} > {maximum(_recent(series(_SEEN)))})"
@@ -135,7 +138,7 @@ def _backup_since_check(**matchers: str) -> str:
 def backup_age(**matchers: str) -> str:
     """Return a query for the age of the newest usable backup.
 
-    The age normally comes from the last health check, which reads the bucket. It comes from the start time of the last
+    The age normally comes from the last health check, which reads the bucket. It comes from the data time of the last
     backup run in two cases: a backup has finished since the check, or the check did not read the bucket.
     """
     in_bucket = reported(series(_IN_BUCKET, **matchers))

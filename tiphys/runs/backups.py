@@ -60,7 +60,7 @@ def backup_rows(catalog: Catalog, backups: Sequence[Backup], retention: Mapping[
     return [
         {
             "name": backup.name,
-            "age": age(backup.begin, catalog.at),
+            "age": age(backup.data_time, catalog.at),
             "size": size(backup.size).replace(" ", ""),
             "rows": "?" if backup.rows is None else number(backup.rows),
             "made by": _kind(backup)
@@ -146,6 +146,7 @@ def values_of(backup: Backup, decision: Decision) -> dict[str, Any]:
         "namespace": backup.namespace,
         **({"owner": backup.owner} if backup.owner else {}),
         "begin": backup.begin.isoformat(),
+        "dataTime": backup.data_time.isoformat(),
         "end": backup.end.isoformat(),
         "rows": backup.rows,
         "bytes": backup.size,
@@ -191,6 +192,7 @@ def page(
     facts = {
         "cluster": f"{backup.namespace}/{backup.cluster} (MySQL {backup.server_version})",
         "snapshot": f"{backup.begin:%Y-%m-%d %H:%M:%S %Z} ({age(backup.begin, at)} ago)",
+        "behind": manifest.behind,
         "took": seconds((backup.end - backup.begin).total_seconds()),
         "size": f"{size(backup.size)} in {len(manifest.files)} files",
         "rows": "not counted" if backup.rows is None else f"{backup.rows:,}",

@@ -29,11 +29,12 @@ _ONLY_VERBOSE = frozenset(
         *("change", "checked", "drills", "gtid", "gtids-taken", "next-command", "report", "comparison", "drift"),
         *("clusters", "findings", "critical", "warnings", "health-level", "rows-per-second", "seconds-applied"),
         *("servers-before", "servers-after", "routers-before", "routers-after", "drills-passed", "score"),
+        "data-age-seconds",
     }
 )
 """Outputs that repeat the result in words, or that only programs need."""
 _IN_SENTENCES = (
-    *("backup", "base", "base-choice", "rows", "bytes", "removed", "kept"),
+    *("backup", "base", "base-choice", "behind", "rows", "bytes", "removed", "kept"),
     *("transactions", "lost-writes", "new-primary", "write-outages"),
 )
 _COMPARED_CHARACTERS = 60

@@ -46,7 +46,7 @@ def _backup(values: _Values) -> str:
     size = format_bytes(int(values["bytes"]))
     content = f"{_rows(values)} in {size}" if int(values["rows"]) else size
     result = f"Backed up {values['cluster']} as {values['backup']}: {content}."
-    return " ".join(filter(None, [result, values.get("base-choice")]))
+    return " ".join(filter(None, [result, values.get("behind"), values.get("base-choice")]))
 
 
 def _restore(values: _Values) -> str:

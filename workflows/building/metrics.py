@@ -124,17 +124,18 @@ _RUN_LABELS = ("runbook", "fault")
 _DOWNTIME = "Longest time without an acknowledged write in the last run that measured it, in seconds."
 _LOST = "Number of acknowledged writes that were lost in the last run that checked for them."
 _FINDINGS = "Number of findings in the last check-cluster run, by severity."
-_STARTED = "Start of the last successful full backup, as a Unix timestamp."
+_STARTED = "Time of the data in the last successful full backup, as a Unix timestamp."
 _BYTES = "Size of the last full backup in the bucket, in bytes."
 _SECONDS = "Duration of the last full backup, in seconds."
 
 _IS_UNFILTERED = "workflow.parameters.include == '' && workflow.parameters.exclude == ''"
-_START_TIME = f"{output('seconds')} == '' ? '' : string(now().Unix() - int(float({output('seconds')})))"
+_DATA_AGE = output("data-age-seconds")
+_DATA_TIME = f"{_DATA_AGE} == '' ? '' : string(now().Unix() - int(float({_DATA_AGE})))"
 
 
 def _backup(name: str, help: str, value: str) -> tuple[Metric, Metric]:
     """Return two definitions of a full-backup metric, for the `backup` and `upgrade-cluster` templates."""
-    has_backup = f"{output('bytes')} != '' && {output('seconds')} != ''"
+    has_backup = f"{output('bytes')} != '' && {output('seconds')} != '' && {_DATA_AGE} != ''"
     return (
         Metric(name, help, value, f"{has_backup} && {_IS_UNFILTERED}", ("backup",)),
         Metric(name, help, value, has_backup, ("upgrade-cluster",)),
@@ -198,7 +199,7 @@ METRICS = (
         "regressions",
         "game-day",
     ),
-    *_backup("tiphys_backup_timestamp_seconds", _STARTED, _START_TIME),
+    *_backup("tiphys_backup_timestamp_seconds", _STARTED, _DATA_TIME),
     *_backup("tiphys_backup_bytes", _BYTES, output("bytes")),
     *_backup("tiphys_backup_duration_seconds", _SECONDS, output("seconds")),
     Metric(
@@ -237,7 +238,7 @@ METRICS = (
     _cluster_gauge("tiphys_cluster_checked", "1 if the last check examined the cluster, 0 if it could not.", "checked"),
     _cluster_gauge(
         "tiphys_cluster_backup_timestamp_seconds",
-        "Start of the newest usable backup in the bucket, as a Unix timestamp. 0 if there is none, -1 if unknown.",
+        "Time of the data in the newest usable backup, as a Unix timestamp. 0 if there is none, -1 if unknown.",
         "backup-timestamp",
     ),
     _cluster_gauge(

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any
 
+from steps.backups.catalog import _data_time
 from steps.backups.catalog.bases import with_base_problems
 from steps.backups.catalog.json_head import head_of
 from steps.backups.catalog.manifest import (
@@ -94,6 +95,7 @@ class Backup:
         is_base: Whether differentials can refer to this backup.
         base: The base that a differential needs.
         base_problem: What is wrong with that base, such as "lacks files", or an empty string.
+        complete_until: See `Manifest`.
     """
 
     name: str
@@ -122,6 +124,12 @@ class Backup:
     is_base: bool = False
     base: BaseReference | None = None
     base_problem: str = ""
+    complete_until: datetime | None = None
+
+    @property
+    def data_time(self) -> datetime:
+        """The time of the data, from which the backup's age is counted."""
+        return _data_time.data_time(self.begin, self.complete_until)
 
     @property
     def physical(self) -> bool:
@@ -398,6 +406,7 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
             server=str(document.get("server") or ""),
             is_base=bool(document.get("baseReason")),
             base=BaseReference.of(document),
+            complete_until=_data_time.parse_complete_until(document),
         )
     except (KeyError, TypeError, ValueError) as error:
         raise InvalidDump(f"{MANIFEST} is damaged: {type(error).__name__} {error}") from error

@@ -6,12 +6,15 @@ import io
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from functools import cached_property
 from typing import Any
 
+from steps.backups.catalog import _data_time
 from steps.backups.dump_format.layout import InvalidDump, chunks_by_base, dumps, is_whole, loads
 from steps.backups.dump_format.source_settings import SourceSettings
 from steps.core.errors import Refused
+from steps.core.timestamps import require_time
 
 MANIFEST = "tiphys.json"
 FORMAT = 2
@@ -117,6 +120,8 @@ class Manifest:
         inexact: The objects that a restore may change, each with the reason.
         base: The base that a differential needs.
         base_reason: For a base, why a new one was taken. It is empty for any other backup.
+        complete_until: The backup has every transaction that was committed before this time. Older backups have none.
+        behind: Why the backup lacks transactions from before its start, or an empty string if it has them all.
     """
 
     name: str
@@ -147,6 +152,13 @@ class Manifest:
     inexact: tuple[str, ...] = ()
     base: BaseReference | None = None
     base_reason: str = ""
+    complete_until: datetime | None = None
+    behind: str = ""
+
+    @property
+    def data_time(self) -> datetime:
+        """The time of the data, from which the backup's age is counted."""
+        return _data_time.data_time(require_time(self.begin), self.complete_until)
 
     @property
     def is_base(self) -> bool:
@@ -198,6 +210,7 @@ class Manifest:
                 "gtidExecuted": self.gtid_executed,
                 **({"gtidAfter": self.gtid_after, "encryption": self.encryption} if self.physical else {}),
                 "begin": self.begin,
+                **({"completeUntil": self.complete_until.isoformat()} if self.complete_until else {}),
                 "end": self.end,
                 "rows": None if self.physical else self.rows,
                 "bytes": self.size,
@@ -208,6 +221,7 @@ class Manifest:
                 "keyless": self.keyless,
                 **({"jsonTypes": True} if self.json_types else {}),
                 **({"inexact": list(self.inexact)} if self.inexact else {}),
+                **({"behind": self.behind} if self.behind else {}),
                 "method": self.method,
                 "encryption": self.encryption,
                 "program": self.program,
@@ -281,6 +295,8 @@ class Manifest:
                 inexact=tuple(str(item) for item in document.get("inexact") or ()),
                 base=BaseReference.of(document),
                 base_reason=str(document.get("baseReason") or ""),
+                complete_until=_data_time.parse_complete_until(document),
+                behind=str(document.get("behind") or ""),
             )
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise InvalidDump(

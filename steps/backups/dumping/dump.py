@@ -10,6 +10,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
+from steps.backups.catalog._data_time import Freshness
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
 from steps.backups.catalog.manifest import Manifest
 from steps.backups.catalog.origin import origin_fields
@@ -90,6 +91,7 @@ class DumpOptions:
     disabled_events: frozenset[tuple[str, str]] = frozenset()
     exact_json: bool = True
     with_rows: bool = True
+    freshness: Freshness = field(default_factory=Freshness)
 
 
 def write_backup(bucket: Bucket, moment: Snapshot, order: DumpOptions) -> Manifest:
@@ -436,6 +438,8 @@ def _manifest(
         owner=installation_id(),
         diverged=options.diverged,
         json_types=options.exact_json,
+        complete_until=options.freshness.complete_until,
+        behind=options.freshness.behind,
     )
     for base in owner:
         manifest.chunks(base)

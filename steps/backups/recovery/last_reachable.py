@@ -39,7 +39,7 @@ def last_reachable_advice(
     """
     backup = backups[0]
     kept = {name: value for name, value in parameters.items() if name not in _REPLACED} | {"backup": backup.name}
-    point = f"the backup from {iso(backup.begin)}"
+    point = f"the backup from {iso(backup.data_time)}"
     # If the archive has nothing that can be replayed on the backup, the backup itself is the last point.
     with suppress(DamagedArchive, Refused):
         extent = choose_history(archives, [backup], None, GtidSet())

@@ -45,7 +45,7 @@ def log_choice(chosen: Backup, backups: Sequence[Backup]) -> None:
     advice = "no earlier backup of this cluster is complete"
     if complete:
         advice = (
-            f"backup={complete.name} is complete, but lacks what was written after {complete.begin.isoformat()} "
+            f"backup={complete.name} is complete, but lacks what was written after {complete.data_time.isoformat()} "
             "unless the binlog archive is replayed with until"
         )
     log("backup-partial", backup=chosen.name, left_out=chosen.selection, next=advice)

@@ -37,7 +37,7 @@ class VerificationRequest:
         program: The version of Tiphys.
         problem: Error from reading tiphys.json, if any. The fields from `moment` to `keyless` are then empty.
         moment: ISO timestamp of the backup's snapshot.
-        age_seconds: Time from the snapshot to the start of the verification.
+        age_seconds: Age of the backup's data at the start of the verification.
         rows: Number of rows in the backup, or None if the tool that wrote it did not count them.
         bytes: Total size of the backup's files.
         files: Number of files, excluding tiphys.json.

@@ -126,7 +126,7 @@ def backup_status(cluster: Cluster, catalog: Catalog | str, limit: timedelta = B
         status,
         base_problems=tuple(backup.describe_base_problem() for backup in broken),
         is_superseded=bool(broken and usable and usable.begin > broken[0].begin),
-        newest=now - usable.begin if usable else None,
+        newest=now - usable.data_time if usable else None,
         name=usable.name if usable else "",
         proven=now - max(pass_times) if pass_times else None,
         omitted=usable.omitted if usable else (),

@@ -223,7 +223,7 @@ class ClusterMetrics:
     Attributes:
         checked: 0 if the cluster exists but could not be checked. The health values are then not emitted.
         backup_max_age: Age limit of the newest backup in seconds, or 0 if the cluster has no scheduled backups.
-        backup_timestamp: Start of the newest usable backup as a Unix timestamp, `NO_BACKUP` or `BACKUP_UNKNOWN`.
+        backup_timestamp: Unix time of the newest usable backup's data, `NO_BACKUP` or `BACKUP_UNKNOWN`.
         created: Creation time of the cluster as a Unix timestamp, or 0 if it does not exist.
     """
 

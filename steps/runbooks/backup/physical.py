@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from importlib.metadata import version
 from typing import Any
 
+from steps.backups.catalog._data_time import Freshness
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
 from steps.backups.catalog.manifest import PHYSICAL, Manifest
 from steps.backups.catalog.origin import origin_fields
@@ -34,6 +35,7 @@ from steps.core import polling
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import Progress, log
 from steps.core.rate_limit import RateLimiter
+from steps.runbooks.backup._catch_up import CatchUp
 from steps.runbooks.backup.base_choice import BaseChoice
 
 CHECK_SECONDS = 1.0
@@ -72,6 +74,7 @@ class PhysicalOptions:
     enabled_events: frozenset[tuple[str, str]] = frozenset()
     diverged: bool = False
     choice: BaseChoice = field(default_factory=BaseChoice)
+    catch_up: CatchUp | None = None
 
 
 def require_key(keyring: Keyring | None, namespace: str) -> Keyring:
@@ -105,6 +108,7 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
         settings = options.settings or read_settings(connection)
         before = _gtid_executed(connection)
     begin = datetime.now(UTC)
+    freshness = options.catch_up.freshness(options.pod, before, begin) if options.catch_up else Freshness()
     if bucket.keys(prefix):
         raise Temporary(taken)
     try:
@@ -147,6 +151,8 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
             diverged=options.diverged,
             base=options.choice.base.reference if options.choice.base else None,
             base_reason=options.choice.reason,
+            complete_until=freshness.complete_until,
+            behind=freshness.behind,
         )
         check_objects(bucket, prefix, manifest)
         writer.end(manifest)

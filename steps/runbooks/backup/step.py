@@ -42,9 +42,10 @@ from steps.cluster.events.status import ENABLED, read_group_events
 from steps.cluster.health.read_facts import read_errant
 from steps.cluster.operator.accounts import names_in_secrets
 from steps.cluster.policy.declared import with_declared
+from steps.cluster.restarts.election import election_weights
 from steps.cluster.restarts.soundness import without
 from steps.cluster.spec.source import SourceSpec
-from steps.cluster.topology import QUEUES_SQL, Topology, read_topology
+from steps.cluster.topology import QUEUES_SQL, Member, Topology, read_topology
 from steps.cluster.waiting import ClusterSnapshot
 from steps.core.advice import check_cluster, offer
 from steps.core.declare import TargetOptions, option_field, parameter, step
@@ -56,6 +57,8 @@ from steps.core.rate_limit import RateLimiter
 from steps.core.report.text import join_names
 from steps.core.submission import submit
 from steps.core.termination import fail_on_sigterm
+from steps.runbooks.backup._base_member import least_likely_primary
+from steps.runbooks.backup._catch_up import CatchUp
 from steps.runbooks.backup.base_choice import BASE_AGE_DAYS, BaseChoice, BaseFinder, describe_choice
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.backup.physical import PhysicalOptions, require_key, write_physical_backup
@@ -78,6 +81,12 @@ class BackupOutputs:
     base_choice: str = parameter(
         "With differential=true, whether this is a new base and why, or how much it saves.", is_global=True, default=""
     )
+    behind: str = parameter(
+        "If the backup lacks transactions from before its start, the time of its data and the cause.",
+        is_global=True,
+        default="",
+    )
+    data_age_seconds: int = parameter("Age of the backup's data at the end of the backup.", is_global=True, default=0)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -276,7 +285,21 @@ def _readable_members(
 def _outputs(manifest: Manifest, seconds: float) -> BackupOutputs:
     omitted, inexact = ",".join(manifest.omitted), join_names(manifest.inexact, MOST_NAMES)
     base, choice = manifest.base.name if manifest.base else "", describe_choice(manifest)
-    return BackupOutputs(manifest.name, manifest.rows, manifest.size, round(seconds, 3), omitted, inexact, base, choice)
+    if manifest.behind:
+        offer(check_cluster(manifest.cluster, "The backup has old data, because its source was behind the primary."))
+    age = int((datetime.now(UTC) - manifest.data_time).total_seconds())
+    return BackupOutputs(
+        manifest.name,
+        manifest.rows,
+        manifest.size,
+        round(seconds, 3),
+        omitted,
+        inexact,
+        base,
+        choice,
+        manifest.behind,
+        age,
+    )
 
 
 @dataclass(frozen=True)
@@ -373,6 +396,22 @@ def _write_or_replace_base(job: BackupJob, request: PhysicalOptions) -> Manifest
         return write_physical_backup(job.bucket, job.credentials, replace(request, choice=choice))
 
 
+def _wait_for_source(job: BackupJob, catch_up: CatchUp, queues: dict[str, int], bases: BaseFinder | None) -> Member:
+    secondaries = [member for member in job.topology.secondaries if member.address]
+    base_server = bases.server if bases else ""
+    preferred = base_server
+    if bases and all(member.id != base_server for member in secondaries):
+        preferred = least_likely_primary(secondaries, election_weights(job.topology, job.credentials), queues)
+    first = choose_source(job.topology, queues, job.server, preferred)
+    if job.diverged:
+        return first  # A diverged member may never catch up.
+    allowed = [first]
+    if job.server in ("", "secondary"):
+        allowed += [member for member in secondaries if member is not first]
+    # Any member other than that of the base would need a new base.
+    return catch_up.wait_for_one(allowed, insist=first.id == base_server)
+
+
 def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
     topology, credentials, bucket = job.topology, job.credentials, job.bucket
     assert topology.primary is not None
@@ -387,7 +426,8 @@ def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
     events = frozenset(name for name, status in statuses.items() if status == ENABLED)
     selection = replace(job.selection, operator_accounts=settings.operator_accounts)
     bases = _base_finder(job)
-    source = choose_source(topology, queues, job.server, bases.server if bases else "")
+    catch_up = CatchUp(topology, credentials)
+    source = _wait_for_source(job, catch_up, queues, bases)
     name = f"{topology.cluster}-{datetime.now(UTC):%Y%m%d-%H%M%S}"
     log("backup-started", backup=name, source=source.pod, role=source.role, behind=queues.get(source.id, 0))
     # On the primary, DDL that waits for a reader's table would block all queries on it. The instance lock avoids that.
@@ -413,6 +453,7 @@ def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
             job.cluster_spec,
             enabled_events=events,
             diverged=job.diverged,
+            catch_up=catch_up,
         )
         chosen = bases.choose(source.id) if bases else nullcontext(BaseChoice())
         with read_lease(bucket, name, resumable=False), chosen as choice, ddl_lock:
@@ -439,6 +480,7 @@ def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
         # Hold a lease on the backup. Without one, prune-backups deletes an unfinished backup after a day of no writes.
         read_lease(bucket, name, resumable=False),
         ddl_lock,
+        catch_up.naming_blockers(),
         take_snapshot(
             source.address,
             SERVER_PORT,
@@ -450,7 +492,8 @@ def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
         ) as snapshot,
     ):
         log("snapshot-taken", begin=snapshot.begin.isoformat(), gtid_executed=snapshot.gtid_executed)
-        manifest = write_backup(bucket, snapshot, options)
+        freshness = catch_up.freshness(source.pod, snapshot.gtid_executed, snapshot.begin)
+        manifest = write_backup(bucket, snapshot, replace(options, freshness=freshness))
     if manifest.omitted:
         log(
             "views-omitted",

@@ -165,7 +165,7 @@ def age_problem(
         at = max((verification.at for verification in passed), default=None)
         subject, remedy = "verification with PASS", f"Run `tiphys backups list{scope}` to see the latest results"
     else:
-        at = max((backup.begin for backup in backups if backup.verdict != FAIL), default=None)
+        at = max((backup.data_time for backup in backups if backup.verdict != FAIL), default=None)
         subject, remedy = "good backup", f"Run `tiphys runs{scope}` and `tiphys backups list{scope}` to find the cause"
     if at is None:
         return "" if first else f"it has no {subject}; expected one within the last {format_age(limit)}. {remedy}."

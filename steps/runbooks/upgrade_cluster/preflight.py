@@ -201,7 +201,7 @@ def _backup(
     if not good:
         return "", f"there is no good full backup of {cluster}{usable}: {run}"
     newest = good[0]
-    age = backups.at - newest.begin
+    age = backups.at - newest.data_time
     if age > request.backup_max_age:
         return "", f"the newest good backup {newest.name}{usable} is {_hours(age)} old, but the limit is {limit}: {run}"
     return f"{newest.name}, {_hours(age)} old" + (", verified" if newest.verdict == "PASS" else ""), ""

@@ -238,7 +238,7 @@ def with_manifest(request: VerificationRequest, manifest: Manifest | str) -> Ver
     return replace(
         request,
         moment=snapshot_time.isoformat(),
-        age_seconds=max(0.0, seconds_between(snapshot_time.isoformat(), request.started_at)),
+        age_seconds=max(0.0, seconds_between(manifest.data_time.isoformat(), request.started_at)),
         rows=rows,
         tables=tables,
         bytes=manifest.size,

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import dataclass, replace
-from datetime import datetime
 from functools import partial
 from pathlib import Path
 
+from steps.backups.binlogs._first_commit import first_commit
 from steps.backups.binlogs.archive.documents import iso
 from steps.backups.binlogs.archive.layout import Extent, archives_of
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of, span_of
@@ -24,9 +24,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding.baseline import as_cloned, read_baseline
 from steps.backups.scratch.records import REPLAY, ReplayResult, VerificationRequest, load_record
 from steps.backups.scratch.recovery import ScratchRecovery
-from steps.clients.mysql.binlog.stream import follow
 from steps.clients.mysql.connection import Credentials
-from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.client import Kube
@@ -177,15 +175,5 @@ def _measure_rpo(extent: Extent, live: LiveCluster) -> ReplayResult:
     missing = member.executed - extent.last.known
     if not missing:
         return ReplayResult(rpo_seconds=0.0)
-    oldest = _first_commit(member.address, credentials, extent.last.known) or extent.complete_until
+    oldest = first_commit(member.address, credentials, extent.last.known) or extent.complete_until
     return ReplayResult(rpo_seconds=round(max((member.time - oldest).total_seconds(), 0.001), 3), missing=str(missing))
-
-
-def _first_commit(address: str, credentials: Credentials, known: GtidSet) -> datetime | None:
-    """Return the commit time of a member's first transaction that is not in the GTID set `known`.
-
-    Return None if the member cannot stream that transaction from its binary log.
-    """
-    with suppress(StepError), follow(address, credentials, known) as stream:
-        return next(stream.reader.transactions()).committed
-    return None

@@ -33,6 +33,7 @@ from steps.cluster.operator.mysqlbackup import MySQLBackupStatus, secret_name
 from steps.cluster.topology import Topology
 from steps.core.errors import BadParameters, StepError, Temporary, TimedOut
 from steps.core.log import log
+from steps.runbooks.backup._catch_up import CatchUp
 from steps.runbooks.backup.operator import files as operator_files
 from steps.runbooks.backup.operator import job as operator_job
 from steps.runbooks.backup.operator import manifest as operator_manifest
@@ -63,6 +64,7 @@ class OperatorBackupRequest:
     source: SourceSettings = field(default_factory=SourceSettings)
     cluster_spec: dict[str, Any] | None = None
     second_passwords: frozenset[tuple[str, str]] = frozenset()
+    catch_up: CatchUp | None = None
 
 
 def back_up_by_operator(
@@ -103,6 +105,9 @@ def back_up_by_operator(
         left_out = {*internal, credentials.user}
         second_passwords = frozenset(each for each in with_second_password(connection) if each[0] not in left_out)
     events = read_group_events(topology, credentials).intended
+    catch_up = CatchUp(topology, credentials)
+    # The operator may choose any secondary.
+    catch_up.wait_for_all([member for member in topology.secondaries if member.address])
 
     def uuid_of(pod: str) -> str:
         member = topology.member_in_pod(pod)
@@ -121,6 +126,7 @@ def back_up_by_operator(
         source,
         cluster_spec,
         second_passwords,
+        catch_up,
     )
     manifest, seconds = back_up(
         kube,
@@ -191,6 +197,7 @@ def back_up(
             wanted.source,
             wanted.cluster_spec,
             wanted.second_passwords,
+            wanted.catch_up,
         )
         manifest = _read_manifest(bucket, name) or _write_manifest(bucket, name, origin, parallel)
     except SnapshotLost:

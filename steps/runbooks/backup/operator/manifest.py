@@ -13,6 +13,7 @@ from typing import IO, Any, cast
 
 import zstandard
 
+from steps.backups.catalog._data_time import Freshness
 from steps.backups.catalog.manifest import MANIFEST, File, Manifest
 from steps.backups.dump_format import layout
 from steps.backups.dump_format.layout import ENTRY, SUFFIX, InvalidDump, chunk_length
@@ -24,6 +25,8 @@ from steps.clients.kube.installation import installation_id
 from steps.clients.mysql.connection import quoted
 from steps.clients.s3.bucket import Bucket
 from steps.core.log import log, progress
+from steps.core.timestamps import require_time
+from steps.runbooks.backup._catch_up import CatchUp
 
 READ_BYTES = 1024 * 1024
 
@@ -56,6 +59,7 @@ class Origin:
     settings: SourceSettings = field(default_factory=SourceSettings)
     cluster_spec: dict[str, Any] | None = None
     second_passwords: frozenset[tuple[str, str]] = frozenset()
+    catch_up: CatchUp | None = None
 
 
 def write_manifest(bucket: Bucket, name: str, origin: Origin, *, parallel: int = 4) -> Manifest:
@@ -88,6 +92,9 @@ def write_manifest(bucket: Bucket, name: str, origin: Origin, *, parallel: int =
             bar.advance(entry.size)
     tables = check_dump(source, plan, done, files, lengths)
     columns = (each for table in plan.tables for each in inexact_columns(table.name, table.ddl, json_types=False))
+    gtids = plan.instance.gtid_executed.replace("\n", "")
+    begin = _time(plan.instance.begin)
+    freshness = origin.catch_up.freshness(origin.pod, gtids, require_time(begin)) if origin.catch_up else Freshness()
     manifest = Manifest(
         name=name,
         cluster=origin.cluster,
@@ -95,8 +102,8 @@ def write_manifest(bucket: Bucket, name: str, origin: Origin, *, parallel: int =
         server=origin.server,
         pod=origin.pod,
         server_version=plan.instance.server_version,
-        gtid_executed=plan.instance.gtid_executed.replace("\n", ""),
-        begin=_time(plan.instance.begin),
+        gtid_executed=gtids,
+        begin=begin,
         end=_time(done.end),
         tables=tables,
         keyless=[table.name for table in plan.tables if not table.shape.has_key],
@@ -109,6 +116,8 @@ def write_manifest(bucket: Bucket, name: str, origin: Origin, *, parallel: int =
         cluster_spec=origin.cluster_spec,
         owner=installation_id(),
         inexact=(*inexact_accounts(origin.second_passwords), *columns),
+        complete_until=freshness.complete_until,
+        behind=freshness.behind,
     )
     bucket.put(layout.backup_prefix(name) + MANIFEST, manifest.dump())
     log("dump-verified", backup=name, files=len(files), bytes=manifest.size, rows=manifest.rows)
