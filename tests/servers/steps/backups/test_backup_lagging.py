@@ -36,8 +36,19 @@ def now():
     return datetime.now(UTC).replace(microsecond=0)
 
 
+@pytest.fixture(scope="module")
+def clone_plugin(group):
+    def on_secondaries(statement):
+        for server in group[1:]:
+            sql(server, "SET GLOBAL super_read_only = OFF", statement, "SET GLOBAL super_read_only = ON")
+
+    on_secondaries("INSTALL PLUGIN clone SONAME 'mysql_clone.so'")
+    yield
+    on_secondaries("UNINSTALL PLUGIN clone")
+
+
 @pytest.fixture
-def job(group, bucket, monkeypatch):
+def job(group, clone_plugin, bucket, monkeypatch):
     monkeypatch.setattr(_catch_up, "WAIT_SECONDS", 1)
     sql(group[0], "DROP SCHEMA IF EXISTS shop", "CREATE SCHEMA shop", "CREATE TABLE shop.t (id SERIAL PRIMARY KEY)")
     pods = {f"member-{number}": server.address for number, server in enumerate(group)}
