@@ -52,6 +52,10 @@ _COMMITTING = """
 SELECT @@global.gtid_owned <> '' OR IF(@@gtid_mode = 'ON', 0, (SELECT variable_value > 0
   FROM performance_schema.global_status WHERE variable_name = 'Ongoing_anonymous_transaction_count'))
 """
+_WAITING_BEFORE_LOG = """
+SELECT processlist_id FROM performance_schema.threads WHERE name RLIKE '^thread/sql/(replica|slave)_'
+  AND processlist_state IN ('Waiting for table metadata lock', 'Waiting for preceding transaction to commit')
+"""
 
 
 class ServerBusy(Temporary):
@@ -229,6 +233,18 @@ def _begin_in_one_request(worker: Connection) -> LogStatus | None:
     return LogStatus(before[4].replace("\n", ""), *before[:2]) if committing == 0 and before == after else None
 
 
+def _has_committed_all_logged(control: Connection) -> bool:
+    """Return whether every transaction that was in the binary log before this call has been committed."""
+    owned = query(control, "SELECT @@global.gtid_owned")[0][0]
+    if not owned:
+        return True
+    # MySQL prints no separator between a thread's ID and the next UUID.
+    owners = re.findall(r"#(\d+)", re.sub(r"[0-9a-f]{8}-", ",", owned))
+    # A blocked applier owns its GTIDs for as long as it waits, but has not logged those transactions yet.
+    waiting = {str(thread) for (thread,) in query(control, _WAITING_BEFORE_LOG)}
+    return waiting.issuperset(owners)
+
+
 def _begin_between_commits(
     control: Connection, workers: list[Connection], what: str, *, exact: bool, is_locked: bool = True
 ) -> LogStatus:
@@ -257,8 +273,7 @@ def _begin_between_commits(
                     return status
                 continue
             before = _read_log_status(control)
-            # If `gtid_owned` is empty, every transaction in the binary log has also been committed.
-            if exact or not query(control, "SELECT @@global.gtid_owned")[0][0]:
+            if exact or _has_committed_all_logged(control):
                 list(pool.map(_begin, workers))
                 if _read_log_status(control) == before:
                     return before

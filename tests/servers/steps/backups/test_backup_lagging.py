@@ -91,16 +91,19 @@ def test_backup_waits_for_any_secondary(group, job, block, monkeypatch, physical
 
 @METHODS
 @pytest.mark.quick_cases("dump")
-def test_stale_backup_has_the_time_of_its_data_and_names_the_blocker(job, block, physical):
+def test_stale_backup_has_the_time_of_its_data_and_names_the_blocker(group, job, block, physical):
+    sql(group[0], "CREATE TABLE shop.orders LIKE shop.t")
     before = now()
     (holder,) = block(1)
     after = now()
+    sql(group[0], *["INSERT INTO shop.orders VALUES ()"] * 20)
     wait_for_a_free_name()
     manifest, seconds = back_up(replace(job, physical=physical, server="member-1"))
     (listed,) = (each for each in finished_backups(job.bucket) if each.name == manifest.name)
     assert before <= listed.data_time == manifest.data_time <= after
+    assert manifest.rows == 0
     behind = _outputs(manifest, seconds).behind
-    assert "member-1 lacked 1 transaction" in behind and f"session {holder.connection_id}" in behind
+    assert "member-1 lacked 21 transactions" in behind and f"session {holder.connection_id}" in behind
 
 
 @pytest.mark.variation
