@@ -76,6 +76,7 @@ class Measurement(ClientHistory):
         requests: HTTP requests to the application. Empty if no application was monitored.
         placement: For a node drain, the members that shared a node afterwards and the action taken
             (:mod:`steps.drills.faults.drain.spread`).
+        ended_sessions: A sentence for each session that a switchover has ended.
     """
 
     run: str
@@ -112,6 +113,7 @@ class Measurement(ClientHistory):
     still_acting: str = ""
     undone: list[str] = field(default_factory=list)
     requests: list[Request] = field(default_factory=list)
+    ended_sessions: list[str] = field(default_factory=list)
 
     def snapshots(self) -> list[GroupSnapshot]:
         """Return the group's state over time, derived from the member samples."""
@@ -153,6 +155,8 @@ def to_json(measurement: Measurement) -> dict[str, Any]:
         return index[view]
 
     shallow = {STORED_NAMES.get(f.name, f.name): getattr(measurement, f.name) for f in dataclasses.fields(measurement)}
+    if not measurement.ended_sessions:
+        del shallow["ended_sessions"]  # Earlier releases reject an unknown key.
     return {
         "schema": SCHEMA,
         **shallow,

@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 import click
 
+from steps.cluster._switching import rules as switching
 from steps.cluster.options import RunOptions
 from steps.core.declare import option, option_field
 from steps.core.parameters import Text
@@ -168,6 +169,8 @@ class DrillOptions(RunOptions):
     app_url: str | None = option_field(app_url)
     app_verify_tls: bool = option_field(app_verify_tls)
     max_app_downtime_seconds: float | None = option_field(_max_app_downtime)
+    transaction_seconds: int = option_field(switching.transaction_seconds)
+    accept: str | None = option_field(switching.accept)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -17,10 +17,12 @@ from dataclasses import asdict, fields, replace
 
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, SERVER_PORT, require_verified_router, session
 from steps.cluster import ledger as ledger_table
+from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.client import Kube
 from steps.cluster.events.handover import keeping_events
 from steps.cluster.join_guard import guarding_joins
 from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.locks._history import HistoryStore
 from steps.cluster.locks.hold import acquire_lock
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
@@ -82,6 +84,7 @@ def run_drill(
     values = asdict(options) | {"app_url": endpoint.url if endpoint else ""}
     names = values.keys() & {each.name for each in fields(DrillParameters)}
     parameters = DrillParameters(**{name: values[name] for name in names})
+    context = replace(context, switch_rules=SwitchRules.parse(options.transaction_seconds, options.accept))
     by_hand = not os.environ.get("TIPHYS_WORKFLOW")
     drill = Drill(facts, context, fault, parameters, app_endpoint=endpoint, stop_reason=stop_reason, by_hand=by_hand)
     return drill.measure()
@@ -154,7 +157,7 @@ class Drill:
         self._sampler = GroupSampler(context.kube, facts.cluster, context.credentials, self._clock)
         self._ledger = self._make_ledger()
         self._injection = Injection(
-            fault, context, self._measurement, self._clock, hold_seconds=parameters.hold_seconds
+            fault, self._injection_context(), self._measurement, self._clock, hold_seconds=parameters.hold_seconds
         )
         self._heartbeat = Heartbeat(self._clock)
         self._switch = KillSwitch(context.kube)
@@ -174,9 +177,27 @@ class Drill:
                 self._inject_and_watch()
             finally:
                 self._finish()
+        if target.preferred_primary:
+            history = HistoryStore(context.kube, facts.cluster, facts.workflow).read()
+            self._measurement.ended_sessions = history.ended_sentences()
         if self._measurement.end == "timeout" and self._snapshots:
             self._add_backlogs()
         return self._measurement
+
+    def _injection_context(self) -> FaultContext:
+        """Return the context with which a switchover stops waiting when the drill ends."""
+
+        def start_timeline() -> None:
+            # The clients keep working during the wait for sessions, so it is not a phase of the failover.
+            self._measurement.injected_at = self._clock()
+
+        rules = replace(
+            self._context.switch_rules,
+            workflow=self._facts.workflow,
+            stop_reason=lambda: self._measurement.end_reason,
+            on_start=start_timeline,
+        )
+        return replace(self._context, switch_rules=rules)
 
     def _add_backlogs(self) -> None:
         """Add the backlog of each recovering member to the reason for a timeout."""
@@ -201,7 +222,8 @@ class Drill:
     def _wait_seconds(self, target: Target) -> float:
         """Return the total seconds allowed from the start of the injection until the group has recovered."""
         hold_seconds = self._parameters.hold_seconds if self._fault.has_duration else 0.0
-        return self._fault.injection_timeout(target) + hold_seconds + self._recovery_seconds(target)
+        switch_seconds = self._context.switch_rules.total_seconds if target.preferred_primary else 0.0
+        return self._fault.injection_timeout(target) + switch_seconds + hold_seconds + self._recovery_seconds(target)
 
     def _recovery_seconds(self, target: Target) -> float:
         """Return the seconds allowed for recovery after the fault ends.

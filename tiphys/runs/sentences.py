@@ -91,8 +91,10 @@ def _scaling(values: _Values) -> str:
         return f"{counted(servers, 'server')} and {counted(routers, 'Router')}"
 
     if size("before") == size("after"):
-        return f"{values['cluster']} already had {size('after')}."
-    return f"{values['cluster']} now has {size('after')}. It had {size('before')}."
+        result = f"{values['cluster']} already had {size('after')}."
+    else:
+        result = f"{values['cluster']} now has {size('after')}. It had {size('before')}."
+    return "\n".join(filter(None, [values.get("summary"), result]))
 
 
 def _pruning(values: _Values) -> str:

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from hera.workflows.models import Parameter
 
 DRILL = {
+    "Switchover": ("transaction-seconds", "accept"),
     "Application": ("app-url", "app-verify-tls"),
     "Budget": ("max-write-downtime-seconds", "max-lost-writes", "max-app-downtime-seconds"),
     "Measuring": (

@@ -33,6 +33,7 @@ data:
     {"name": "hold-seconds", "default": "30", "kind": "number", "minimum": 1, "maximum": 120}
     {"name": "max-write-downtime-seconds", "default": "30", "kind": "number", "minimum": 0, "maximum": 3600}
     {"name": "max-lost-writes", "default": "0", "kind": "integer", "minimum": 0}
+    {"name": "max-app-downtime-seconds", "default": "", "kind": "number", "minimum": 0, "maximum": 3600}
     {"name": "steady-seconds", "default": "3", "kind": "number", "minimum": 1, "maximum": 600}
     {"name": "settle-seconds", "default": "2", "kind": "number", "minimum": 0, "maximum": 600}
     {"name": "timeout-seconds", "default": "0", "kind": "number", "minimum": 0, "maximum": 3600}
@@ -66,6 +67,7 @@ data:
     {"name": "spread-members", "default": "true", "enum": ["true", "false"], "kind": "boolean"}
     {"name": "max-write-downtime-seconds", "default": "30", "kind": "number", "minimum": 0, "maximum": 3600}
     {"name": "max-lost-writes", "default": "0", "kind": "integer", "minimum": 0}
+    {"name": "max-app-downtime-seconds", "default": "", "kind": "number", "minimum": 0, "maximum": 3600}
     {"name": "steady-seconds", "default": "3", "kind": "number", "minimum": 1, "maximum": 600}
     {"name": "settle-seconds", "default": "2", "kind": "number", "minimum": 0, "maximum": 600}
     {"name": "timeout-seconds", "default": "0", "kind": "number", "minimum": 0, "maximum": 3600}

@@ -56,8 +56,14 @@ spec:
       - name: hold-seconds
         description: Duration of the freeze and partition faults, in seconds.
         value: "30"
+      - name: transaction-seconds
+        description: 'Switchover: seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.'
+        value: "20"
+      - name: accept
+        description: 'Switchover: losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
+        value: ''
       - name: app-url
-        description: 'Application: HTTP or HTTPS URL of an application that uses the cluster. It is requested ten times per second to measure application downtime. If empty, the cluster''s tiphys.dev/app-url annotation is used, if present.'
+        description: 'Application: HTTP or HTTPS URL of an application that uses the cluster. It is requested up to ten times per second to measure application downtime. If empty, the cluster''s tiphys.dev/app-url annotation is used, if present.'
         value: ''
       - name: app-verify-tls
         description: 'Application: whether to verify the application''s HTTPS certificate.'
@@ -71,6 +77,9 @@ spec:
       - name: max-lost-writes
         description: 'Budget: lost write budget. The drill fails if more acknowledged writes than this are lost.'
         value: "0"
+      - name: max-app-downtime-seconds
+        description: 'Budget: application downtime budget. The drill fails if the application at app-url is unavailable for longer than this many seconds, or is still unavailable at the end. If empty, the application does not affect the verdict.'
+        value: ''
       - name: steady-seconds
         description: 'Measuring: seconds for which all writes and reads must succeed before the fault is injected.'
         value: "3"
@@ -224,6 +233,9 @@ spec:
           - "--cluster={{inputs.parameters.cluster}}"
           - "--app-url={{inputs.parameters.app-url}}"
           - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
+          - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
+          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
+          - "--accept={{inputs.parameters.accept}}"
           - "--fault={{inputs.parameters.fault}}"
           - "--survivor={{inputs.parameters.survivor}}"
           - "--allow-outage={{inputs.parameters.allow-outage}}"
@@ -367,6 +379,9 @@ spec:
           - name: cluster
           - name: app-url
           - name: app-verify-tls
+          - name: max-app-downtime-seconds
+          - name: transaction-seconds
+          - name: accept
           - name: fault
           - name: survivor
           - name: allow-outage
@@ -434,6 +449,9 @@ spec:
           - "--cluster={{inputs.parameters.cluster}}"
           - "--app-url={{inputs.parameters.app-url}}"
           - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
+          - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
+          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
+          - "--accept={{inputs.parameters.accept}}"
           - "--fault={{inputs.parameters.fault}}"
           - "--survivor={{inputs.parameters.survivor}}"
           - "--allow-outage={{inputs.parameters.allow-outage}}"
@@ -600,6 +618,9 @@ spec:
           - name: cluster
           - name: app-url
           - name: app-verify-tls
+          - name: max-app-downtime-seconds
+          - name: transaction-seconds
+          - name: accept
           - name: fault
           - name: survivor
           - name: allow-outage
@@ -802,6 +823,24 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/report
+          - name: warning
+            description: Set if the application was still unavailable at the end.
+            globalName: warning
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/warning
+          - name: write-outages
+            description: Number of times that writes stopped for 0.5 s or more.
+            globalName: write-outages
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/write-outages
+          - name: ended-sessions
+            description: The sessions that a switchover has ended.
+            globalName: ended-sessions
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/ended-sessions
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -1215,6 +1254,12 @@ spec:
                   value: '{{workflow.parameters.app-url}}'
                 - name: app-verify-tls
                   value: '{{workflow.parameters.app-verify-tls}}'
+                - name: max-app-downtime-seconds
+                  value: '{{workflow.parameters.max-app-downtime-seconds}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: fault
                   value: '{{workflow.parameters.fault}}'
                 - name: survivor
@@ -1318,6 +1363,12 @@ spec:
                   value: '{{workflow.parameters.app-url}}'
                 - name: app-verify-tls
                   value: '{{workflow.parameters.app-verify-tls}}'
+                - name: max-app-downtime-seconds
+                  value: '{{workflow.parameters.max-app-downtime-seconds}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: fault
                   value: '{{workflow.parameters.fault}}'
                 - name: survivor
@@ -1339,6 +1390,9 @@ spec:
           - name: cluster
           - name: app-url
           - name: app-verify-tls
+          - name: max-app-downtime-seconds
+          - name: transaction-seconds
+          - name: accept
           - name: fault
           - name: survivor
           - name: allow-outage
@@ -1369,6 +1423,12 @@ spec:
                   value: '{{inputs.parameters.app-url}}'
                 - name: app-verify-tls
                   value: '{{inputs.parameters.app-verify-tls}}'
+                - name: max-app-downtime-seconds
+                  value: '{{inputs.parameters.max-app-downtime-seconds}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: fault
                   value: '{{inputs.parameters.fault}}'
                 - name: survivor

@@ -87,8 +87,14 @@ spec:
           - "true"
           - "false"
         value: "true"
+      - name: transaction-seconds
+        description: 'Switchover: seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.'
+        value: "20"
+      - name: accept
+        description: 'Switchover: losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
+        value: ''
       - name: app-url
-        description: 'Application: HTTP or HTTPS URL of an application that uses the cluster. It is requested ten times per second to measure application downtime. If empty, the cluster''s tiphys.dev/app-url annotation is used, if present.'
+        description: 'Application: HTTP or HTTPS URL of an application that uses the cluster. It is requested up to ten times per second to measure application downtime. If empty, the cluster''s tiphys.dev/app-url annotation is used, if present.'
         value: ''
       - name: app-verify-tls
         description: 'Application: whether to verify the application''s HTTPS certificate.'
@@ -102,6 +108,9 @@ spec:
       - name: max-lost-writes
         description: 'Budget: lost write budget. The drill fails if more acknowledged writes than this are lost.'
         value: "0"
+      - name: max-app-downtime-seconds
+        description: 'Budget: application downtime budget. The drill fails if the application at app-url is unavailable for longer than this many seconds, or is still unavailable at the end. If empty, the application does not affect the verdict.'
+        value: ''
       - name: steady-seconds
         description: 'Measuring: seconds for which all writes and reads must succeed before the fault is injected.'
         value: "3"
@@ -255,6 +264,9 @@ spec:
           - "--cluster={{inputs.parameters.cluster}}"
           - "--app-url={{inputs.parameters.app-url}}"
           - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
+          - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
+          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
+          - "--accept={{inputs.parameters.accept}}"
           - "--target={{inputs.parameters.target}}"
           - "--node={{inputs.parameters.node}}"
           - "--switchover-first={{inputs.parameters.switchover-first}}"
@@ -403,6 +415,9 @@ spec:
           - name: cluster
           - name: app-url
           - name: app-verify-tls
+          - name: max-app-downtime-seconds
+          - name: transaction-seconds
+          - name: accept
           - name: target
           - name: node
           - name: switchover-first
@@ -485,6 +500,9 @@ spec:
           - "--cluster={{inputs.parameters.cluster}}"
           - "--app-url={{inputs.parameters.app-url}}"
           - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
+          - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
+          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
+          - "--accept={{inputs.parameters.accept}}"
           - "--target={{inputs.parameters.target}}"
           - "--node={{inputs.parameters.node}}"
           - "--switchover-first={{inputs.parameters.switchover-first}}"
@@ -657,6 +675,9 @@ spec:
           - name: cluster
           - name: app-url
           - name: app-verify-tls
+          - name: max-app-downtime-seconds
+          - name: transaction-seconds
+          - name: accept
           - name: target
           - name: node
           - name: switchover-first
@@ -865,6 +886,24 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/report
+          - name: warning
+            description: Set if the application was still unavailable at the end.
+            globalName: warning
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/warning
+          - name: write-outages
+            description: Number of times that writes stopped for 0.5 s or more.
+            globalName: write-outages
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/write-outages
+          - name: ended-sessions
+            description: The sessions that a switchover has ended.
+            globalName: ended-sessions
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/ended-sessions
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -1281,6 +1320,12 @@ spec:
                   value: '{{workflow.parameters.app-url}}'
                 - name: app-verify-tls
                   value: '{{workflow.parameters.app-verify-tls}}'
+                - name: max-app-downtime-seconds
+                  value: '{{workflow.parameters.max-app-downtime-seconds}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: target
                   value: '{{workflow.parameters.target}}'
                 - name: node
@@ -1396,6 +1441,12 @@ spec:
                   value: '{{workflow.parameters.app-url}}'
                 - name: app-verify-tls
                   value: '{{workflow.parameters.app-verify-tls}}'
+                - name: max-app-downtime-seconds
+                  value: '{{workflow.parameters.max-app-downtime-seconds}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: target
                   value: '{{workflow.parameters.target}}'
                 - name: node
@@ -1431,6 +1482,9 @@ spec:
           - name: cluster
           - name: app-url
           - name: app-verify-tls
+          - name: max-app-downtime-seconds
+          - name: transaction-seconds
+          - name: accept
           - name: target
           - name: node
           - name: switchover-first
@@ -1469,6 +1523,12 @@ spec:
                   value: '{{inputs.parameters.app-url}}'
                 - name: app-verify-tls
                   value: '{{inputs.parameters.app-verify-tls}}'
+                - name: max-app-downtime-seconds
+                  value: '{{inputs.parameters.max-app-downtime-seconds}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: target
                   value: '{{inputs.parameters.target}}'
                 - name: node

@@ -55,6 +55,7 @@ class GroupAction:
             calling = stack.enter_context(ExitStack())
             connection = calling.enter_context(self._calling_session())
             sessions = QuietWait(watchers, self.rules, self.history).wait(prove)
+            self.rules.on_start()
             # The thread closes its connection, because that would block this thread while the function is running.
             closing = calling.pop_all()
 

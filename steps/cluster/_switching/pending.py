@@ -24,7 +24,7 @@ def wait_for_group_action(kube: Kube, cluster: str, stop_reason: Callable[[], st
         if not (pending := pending_action(kube, cluster)):
             return
         if attempt == 0:
-            log("group-action-awaited", cluster=cluster, message=f"A switch is still running in MySQL: {pending}.")
+            log("group-action-awaited", cluster=cluster, missing=f"the end of a switch in MySQL; {pending}")
         if stop_reason():
             break
     raise Temporary(

@@ -72,7 +72,7 @@ class QuietWait:
             self._last_busy = now()
         if new := [each for each in self._blockers if each.work not in self._announced]:
             self._announced.update(each.work for each in new)
-            log("sessions-awaited", message=f"The switch waits for {describe_sessions(new)}.")
+            log("sessions-awaited", missing=f"the end of the work in {describe_sessions(new)}")
 
     @property
     def _blockers(self) -> list[Session]:

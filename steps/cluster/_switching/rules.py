@@ -62,6 +62,7 @@ class SwitchRules:
         wait_seconds: Time to wait for a candidate, or for a session that may not be ended.
         workflow: The run in whose history the switch is recorded.
         stop_reason: Polled while waiting. A non-empty result ends the wait.
+        on_start: Called when the wait has ended, just before MySQL's function.
     """
 
     transaction_seconds: int | None = DEFAULT_TRANSACTION_SECONDS
@@ -69,6 +70,7 @@ class SwitchRules:
     wait_seconds: float = 60.0
     workflow: str = ""
     stop_reason: Callable[[], str] = lambda: ""
+    on_start: Callable[[], None] = lambda: None
 
     @classmethod
     def parse(cls, seconds: int | None, accept: str | None, other_names: Collection[str] = ()) -> SwitchRules:
@@ -95,6 +97,11 @@ class SwitchRules:
     def search_seconds(self) -> float:
         """Time to look for a quiet moment. It also covers transactions that begin while the first ones are awaited."""
         return self.grace_seconds + min(self.grace_seconds, DEFAULT_TRANSACTION_SECONDS) + 2 * OLD_SECONDS
+
+    @property
+    def total_seconds(self) -> float:
+        """Time for the wait and for MySQL's timeout, unless a long rollback was accepted."""
+        return self.search_seconds + self.wait_seconds + self.grace_seconds
 
     def leaves_to_mysql(self, session: Session) -> bool:
         """Return whether the user has chosen to switch without waiting for a session."""

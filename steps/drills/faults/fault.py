@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.client import Kube
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import StepError
@@ -34,6 +35,7 @@ class FaultContext:
     cluster: str
     credentials: Credentials
     run: str = ""
+    switch_rules: SwitchRules = SwitchRules()
 
 
 class Fault:

@@ -6,13 +6,8 @@ using the state in the cluster lock.
 
 from __future__ import annotations
 
-from typing import Any
-
-from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.restarts.election import applier_queues, choose_primary, election_weights
-from steps.cluster.restarts.soundness import switch_refusals, unsound_members, without
 from steps.cluster.topology import Topology
-from steps.core.errors import Refused
+from steps.drills.faults._switchover import choose_successor, switch_over
 from steps.drills.faults.evidence import (
     Evidence,
     Proof,
@@ -42,22 +37,11 @@ class Switchover(Fault):
 
     def preferred_primary(self, context: FaultContext, topology: Topology) -> str:
         """Return the ID of the ONLINE secondary that switch-primary would rank highest."""
-        assert topology.primary is not None
-        unsound = unsound_members(topology, context.credentials)
-        secondaries = [member.pod for member in topology.secondaries]
-        if reasons := switch_refusals(context.kube.namespace, context.cluster, secondaries, unsound):
-            raise Refused.because(reasons)
-        sound = without(topology, unsound).secondaries
-        weights = election_weights(topology, context.credentials)
-        chosen = choose_primary(sound, weights, applier_queues(topology.primary, context.credentials))
-        assert chosen is not None  # `group_preconditions` has checked that there is an ONLINE secondary.
-        return chosen.id
+        return choose_successor(context, topology).id
 
     def inject(self, context: FaultContext, target: Target) -> None:
-        """Switch the primary. Running transactions get up to 20 s to finish."""
-        options: dict[str, Any] = {"what": f"primary {target.pod}", "read_timeout": 60}
-        with session(target.initial_pod.address, SERVER_PORT, context.credentials, **options) as primary:
-            query(primary, "SELECT group_replication_set_as_primary(%s, 20)", (target.preferred_primary,))
+        """Switch the primary, after the wait for its sessions."""
+        switch_over(context, target)
 
     def proof(self, target: Target, evidence: Evidence) -> Proof | None:
         """Return proof of the switchover once the majority reports a different primary."""

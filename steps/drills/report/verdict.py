@@ -98,7 +98,7 @@ def judge(
         reasons.append(f"{counted_or_no(lost or 0, 'acknowledged write').capitalize()} lost, {allowed} allowed.")
         reasons.append("Every member is ONLINE again.")
     reasons += [app.sentence()] if app and measurement.injected_at is not None else []
-    reasons += _notes(writes, verification)
+    reasons += _notes(writes, verification) + measurement.ended_sessions
     if slow:
         total = seconds(sum(period.length for period in slow))
         text = sentence(max(slow, key=lambda period: (period.open, period.length)), measurement.injected_at or 0.0)

@@ -108,7 +108,8 @@ class CatchUp:
                     missing[member] = len(self._committed - self._executed(member))
             yield elapsed, missing
             if elapsed >= FIRST_CHOICE_SECONDS and not is_logged:
-                log("backup-source-awaited", missing={member.pod: count for member, count in missing.items()})
+                backlogs = [f"{member.pod} lacks {counted(count, 'transaction')}" for member, count in missing.items()]
+                log("backup-source-awaited", missing=", ".join(backlogs))
                 is_logged = True
 
     def _executed(self, member: Member) -> GtidSet:

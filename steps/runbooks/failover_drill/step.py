@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from steps.backups.status.backups import backup_status, judge_backups, read_backups
 from steps.cluster import client
 from steps.cluster import options as shared
+from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.policy import approved_plan
 from steps.cluster.policy.declared import with_declared
 from steps.core.declare import option_field, parameter, step
@@ -18,6 +19,7 @@ from steps.core.log import log
 from steps.core.termination import stop_on_sigterm
 from steps.drills import options as drill_options
 from steps.drills._application import application_of
+from steps.drills.faults._switchover import session_warnings
 from steps.drills.faults.registry import get_fault
 from steps.drills.guards import describe_plan, read_facts, require_safe
 from steps.drills.measurement import MeasureOutputs, save_outputs
@@ -82,6 +84,9 @@ def drill_preflight(options: FailoverPreflightOptions) -> DrillPreflightOutputs:
     target = choose_target(context, fault, facts.topology)
     require_preconditions(context, fault, target)
     plan = describe_plan(facts, fault, fault.describe(target), dry_run=options.dry_run)
+    rules = SwitchRules.parse(options.transaction_seconds, options.accept)
+    if target.preferred_primary:
+        plan = " ".join([plan, *session_warnings(context, facts.topology, rules)])
     if fault.outage:
         resource = with_declared(kube, kube.cluster(options.cluster))
         backups = judge_backups(backup_status(resource, read_backups([resource])))

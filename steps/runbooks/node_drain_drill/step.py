@@ -13,6 +13,7 @@ from datetime import UTC, datetime, timedelta
 from steps.backups.status.backups import backup_status, judge_backups, read_backups
 from steps.cluster import client
 from steps.cluster import options as shared
+from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.policy import approved_plan
 from steps.cluster.policy.declared import with_declared
 from steps.core.declare import option_field, parameter, step
@@ -21,6 +22,7 @@ from steps.core.log import log
 from steps.core.report.text import wrapped
 from steps.core.termination import stop_on_sigterm
 from steps.drills._application import application_of
+from steps.drills.faults._switchover import session_warnings
 from steps.drills.faults.drain.fault import DrainNode
 from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
 from steps.drills.faults.drain.plan import plan, scope
@@ -140,6 +142,10 @@ def drain_preflight(options: DrainPreflightOptions) -> DrainPreflightOutputs:
     text = plan(
         facts, inventory, requested, fault.seconds, hands_over=fault.hands_over, dry_run=dry_run, backups=backups
     )
+    rules = SwitchRules.parse(options.transaction_seconds, options.accept)
+    if fault.hands_over:
+        sessions = " ".join(session_warnings(context, facts.topology, rules))
+        text = "\n".join([text, *wrapped(sessions, f"{'sessions':<11}", indent=11)])
     if app_endpoint := application_of(kube, options):
         text += f"\n{'users':<11}{require_answers(app_endpoint)}"
     needs_approval = facts.production and not dry_run

@@ -691,6 +691,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/report
+          - name: warning
+            description: Set if a drill left the application unavailable.
+            globalName: warning
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/warning
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next

@@ -34,7 +34,7 @@ spec:
           - "false"
         value: "true"
       - name: app-url
-        description: HTTP or HTTPS URL of an application that uses the cluster. It is requested ten times per second to measure application downtime. If empty, the cluster's tiphys.dev/app-url annotation is used, if present.
+        description: HTTP or HTTPS URL of an application that uses the cluster. It is requested up to ten times per second to measure application downtime. If empty, the cluster's tiphys.dev/app-url annotation is used, if present.
         value: ''
       - name: app-verify-tls
         description: Whether to verify the application's HTTPS certificate.

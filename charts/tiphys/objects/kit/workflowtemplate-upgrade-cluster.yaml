@@ -135,14 +135,14 @@ spec:
       - name: tiphys_backup_timestamp_seconds
         gauge:
           realtime: false
-          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''seconds''] ?? '''') == '''' ? '''' : string(now().Unix() - int(float((workflow.outputs?.parameters?.[''seconds''] ?? ''''))))}}'
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''data-age-seconds''] ?? '''') == '''' ? '''' : string(now().Unix() - int(float((workflow.outputs?.parameters?.[''data-age-seconds''] ?? ''''))))}}'
         help: When the last full backup that succeeded was begun, in seconds since 1970.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
           - key: cluster
             value: '{{workflow.parameters.cluster}}'
-        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''bytes''] ?? '''') != '''' && (workflow.outputs?.parameters?.[''seconds''] ?? '''') != ''''}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''bytes''] ?? '''') != '''' && (workflow.outputs?.parameters?.[''seconds''] ?? '''') != '''' && (workflow.outputs?.parameters?.[''data-age-seconds''] ?? '''') != ''''}}'
       - name: tiphys_backup_bytes
         gauge:
           realtime: false
@@ -153,7 +153,7 @@ spec:
             value: '{{workflow.namespace}}'
           - key: cluster
             value: '{{workflow.parameters.cluster}}'
-        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''bytes''] ?? '''') != '''' && (workflow.outputs?.parameters?.[''seconds''] ?? '''') != ''''}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''bytes''] ?? '''') != '''' && (workflow.outputs?.parameters?.[''seconds''] ?? '''') != '''' && (workflow.outputs?.parameters?.[''data-age-seconds''] ?? '''') != ''''}}'
       - name: tiphys_backup_duration_seconds
         gauge:
           realtime: false
@@ -164,7 +164,7 @@ spec:
             value: '{{workflow.namespace}}'
           - key: cluster
             value: '{{workflow.parameters.cluster}}'
-        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''bytes''] ?? '''') != '''' && (workflow.outputs?.parameters?.[''seconds''] ?? '''') != ''''}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''bytes''] ?? '''') != '''' && (workflow.outputs?.parameters?.[''seconds''] ?? '''') != '''' && (workflow.outputs?.parameters?.[''data-age-seconds''] ?? '''') != ''''}}'
   onExit: afterwards
   podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
   securityContext:
@@ -661,6 +661,18 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/base-choice
+          - name: behind
+            description: If the backup lacks transactions from before its start, the time of its data and the cause.
+            globalName: behind
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/behind
+          - name: data-age-seconds
+            description: Age of the backup's data at the end of the backup.
+            globalName: data-age-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/data-age-seconds
           - name: asks-approval
             valueFrom:
               default: "false"

@@ -13,10 +13,12 @@ from typing import Any
 
 from steps.clients.kube import cordon
 from steps.clients.kube.errors import Forbidden
+from steps.cluster._switching.routers import wait_for_routers
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import StepError
+from steps.drills.faults._switchover import switch_over
 from steps.drills.faults.drain import permissions
 from steps.drills.faults.drain.eviction import Action, Eviction, describe_remaining, drain, drain_timeout
 from steps.drills.faults.drain.eviction_guard import reason_to_keep
@@ -36,6 +38,7 @@ from steps.drills.faults.registry import FAULTS
 from steps.drills.faults.samples import ROUTER_CONTAINER, PodSample, pod_sample
 
 NAME = "drain-node"
+_ROUTER_SECONDS = 60
 
 
 class DrainNode(Fault):
@@ -165,7 +168,8 @@ class DrainNode(Fault):
     def inject(self, context: FaultContext, target: Target) -> str | None:
         """Switch the primary if requested, cordon the node, evict its pods and wait until they are deleted."""
         if self.hands_over:
-            FAULTS["switchover"].inject(context, target)
+            primary = switch_over(context, target, excluded=self._inventory.servers)
+            wait_for_routers(context.kube, context.cluster, context.credentials, primary, _ROUTER_SECONDS)
         if self._stopped.is_set():
             return None
         inventory, options = self._inventory, self._options
