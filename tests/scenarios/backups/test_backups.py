@@ -13,9 +13,12 @@ import pytest
 from steps.backups.loading.gtids import MAX_TRANSACTIONS, intervals
 from steps.backups.loading.primary import wait_for_primary
 from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.clients.s3.bucket import Bucket
 from steps.cluster.credentials import root_credentials
 from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
 from steps.runbooks.load_sample_data.data import TABLES
+from tests.help.application.clients import ALL_HABITS, BLOCKED_SECONDARIES, Habit
+from tests.help.scenarios.busy_cluster import application_on, wait_for_writes, writes_in_dump
 from tests.help.scenarios.cluster_health import topology, wait_until_healthy
 from tests.help.scenarios.platform_run import Finished, Platform, wait_for
 from tiphys.local.process.settings import Settings
@@ -49,6 +52,8 @@ class Backup:
     older: str
     s3: Any
     bucket: str
+    acknowledged: set[int]
+    """The writes of the test application before the backup started."""
 
     def chunk(self) -> str:
         keys = self.s3.list_objects_v2(Bucket=self.bucket, Prefix=f"backups/{self.name}/")["Contents"]
@@ -96,15 +101,23 @@ def backup(platform: Platform, demo: str) -> Iterator[Backup]:
     )
     before = checksums(platform, demo)
     older = platform.succeeds("backup", cluster=demo, method="operator").outputs["backup"]
-    name = platform.succeeds("backup", cluster=demo).outputs["backup"]
+    habits = ALL_HABITS - {Habit.EVENT}  # The event scheduler is off.
+    with application_on(platform, demo, habits, hold_seconds=3, opening=BLOCKED_SECONDARIES) as application:
+        wait_for_writes(application, 10)
+        acknowledged = set(application.history.acknowledged)
+        name = platform.succeeds("backup", cluster=demo).outputs["backup"]
     keys = load_or_make(Settings.load(platform.home))
     client = keys.client()
-    yield Backup(name, before, older, client, keys.bucket)
+    yield Backup(name, before, older, client, keys.bucket, acknowledged)
     client.close()
     platform.kube.delete("configmaps", metadata["name"])
     for statement in CLEANUP:
         run_sql(platform, demo, statement)
     set_scheduler(platform, demo, "ON")
+
+
+def test_backup_has_the_writes_that_were_acknowledged_before_it(backup: Backup) -> None:
+    assert backup.acknowledged <= writes_in_dump(Bucket(backup.s3, backup.bucket), backup.name)
 
 
 @pytest.mark.variation

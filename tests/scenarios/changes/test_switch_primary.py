@@ -8,6 +8,8 @@ from typing import Any
 
 import pytest
 
+from tests.help.application.clients import ALL_HABITS, Habit
+from tests.help.scenarios.busy_cluster import application_on
 from tests.help.scenarios.cluster_health import ledgers, lock_of, topology, wait_until_healthy
 from tests.help.scenarios.operator_changes import Changes
 from tests.help.scenarios.platform_run import Finished, Platform, wait_for
@@ -25,8 +27,10 @@ def test_webhook_switches_to_the_requested_primary_without_losing_writes(
     new = before.secondaries[-1].pod
     since = len(changes.lines)
     options = ("-p", f"cluster={demo}", "-p", f"to={new}")
-    sent = platform.tiphys("trigger", "switch-primary", *options, "--wait", "-o", "json")
-    assert sent.returncode == 0, sent.stdout + sent.stderr
+    # DDL is left out, because it would make the run refuse.
+    with application_on(platform, demo, ALL_HABITS - {Habit.DDL}, hold_seconds=1):
+        sent = platform.tiphys("trigger", "switch-primary", *options, "--wait", "-o", "json")
+        assert sent.returncode == 0, sent.stdout + sent.stderr
     done = Finished(platform.kube.get("workflows", json.loads(sent.stdout)["metadata"]["name"]))
 
     assert done.phase == "Succeeded", platform.logs(done)

@@ -119,18 +119,21 @@ def migrate_in(subject, cleanup):
     return Situation({"source": secret}, has_all_rows(new, "shop.ledger"), subject=new)
 
 
+def approving_cut_overs(subject):
+    def approve():
+        for run in subject.kube.all("workflows", "workflows.argoproj.io/phase=Running"):
+            if name_of(run).startswith("cut-over-") and "Suspend" in str(run["status"].get("nodes")):
+                subject.platform.tiphys("resume", name_of(run), "-p", "approve=YES")
+
+    return repeating(approve, 2)
+
+
 def cut_over(subject, cleanup):
     """Start a move, and approve every cut-over of it."""
     move = migrate_in(subject, cleanup)
     new = move.subject
     new.platform.succeeds("migrate-in", cluster=new.name, **move.parameters)
-
-    def approve():
-        for run in new.kube.all("workflows", "workflows.argoproj.io/phase=Running"):
-            if name_of(run).startswith("cut-over-") and "Suspend" in str(run["status"].get("nodes")):
-                new.platform.tiphys("resume", name_of(run), "-p", "approve=YES")
-
-    cleanup.enter_context(repeating(approve, 2))
+    cleanup.enter_context(approving_cut_overs(new))
     is_open = all_report(new, "SELECT account_locked FROM mysql.user WHERE user = 'app'", "N")
     return Situation({}, is_open, reverts=False, subject=new)
 

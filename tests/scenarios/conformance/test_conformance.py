@@ -14,12 +14,9 @@ from steps.cluster.policy.declaration import PROTECTED
 from steps.core.errors import Refused
 from steps.core.runbook import Change, Disruption, declarations, lock_owner
 from steps.orchestration.manifest import arguments_of
-from tests.help.scenarios.platform_run import older_version, wait_for
-from tests.help.scenarios.schedules import postponed
-from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS, STORAGE_CLASS, WORK_TABLES, Subject
+from tests.help.scenarios.platform_run import wait_for
+from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS, WORK_TABLES
 from tests.scenarios.conformance.conformance_situations import SITUATIONS, Situation
-from tiphys.clients.cluster import Address, Cluster
-from tiphys.clients.s3 import bucket_of
 
 pytestmark = [pytest.mark.variation, pytest.mark.timeout(3 * RUN_SECONDS)]
 
@@ -33,43 +30,6 @@ def runbooks(has, *, all_cheap=False):
     names = [name for name, declaration in declarations().items() if has(declaration)]
     cases = [pytest.param(name, marks=() if all_cheap or name in CHEAP else pytest.mark.soak) for name in names]
     return pytest.mark.parametrize("runbook", cases)
-
-
-@pytest.fixture(scope="module")
-def bucket(platform):
-    """Prepare the platform. The schedules are postponed, because `reap` would remove what a run has left."""
-    kube = platform.kube
-    storage_class = {"metadata": {"name": STORAGE_CLASS}, "provisioner": "local", "allowVolumeExpansion": True}
-    kube._call("POST", "/apis/storage.k8s.io/v1/storageclasses", "create", body=storage_class)
-    with ExitStack() as stack:
-        stack.callback(kube._call, "DELETE", f"/apis/storage.k8s.io/v1/storageclasses/{STORAGE_CLASS}", "delete")
-        stack.enter_context(postponed(kube))
-        yield stack.enter_context(bucket_of(Cluster(Address(platform.home / "kubeconfig", None, kube.namespace))))
-
-
-@pytest.fixture(scope="module")
-def reusable():
-    """Hold the cluster that the next test can use, if there is one."""
-    subjects = []
-    yield subjects
-    for subject in subjects:
-        subject.delete()
-
-
-@pytest.fixture
-def subject(request, platform, bucket, reusable):
-    """Return a healthy cluster. It is shared until a test fails, or changes its version or number of servers."""
-    if not reusable:
-        reusable.append(Subject(platform, bucket))
-        reusable[0].deploy()
-    subject, failures = reusable[0], request.session.testsfailed
-    subject.wait_until_healthy()
-    subject.locks_seen.clear()
-    yield subject
-    resource = platform.kube.cluster(subject.name)
-    is_standard = (resource.server_count, resource.version) == (3, older_version())
-    if request.session.testsfailed > failures or not (is_standard and subject.is_reusable):
-        reusable.pop().delete()
 
 
 @pytest.fixture

@@ -4,7 +4,6 @@
 their order and their parameters, but not their timing. Run pytest with `-s` to see the summaries.
 """
 
-import base64
 import itertools
 import math
 import os
@@ -52,7 +51,6 @@ RUNS = int(os.environ.get("TIPHYS_SOAK_RUNS", "40"))
 AT_ONCE = 4
 LARGE, SMALL = CLUSTERS = ("soak-large", "soak-small")
 """The large cluster has three servers. The small one has one or two, so none of its members is killed."""
-KEY = base64.b64encode(bytes(range(32))).decode()
 NO_STOCK = "has no schema stock"
 """The error of a restore from a backup that was taken after `stock` had been dropped."""
 SERVER_LOCKS = (
@@ -308,14 +306,10 @@ def active_runs(platform):
 
 
 @pytest.fixture(scope="module")
-def new_soak(platform, tmp_path_factory):
+def new_soak(platform, backup_key, tmp_path_factory):
     """Deploy the clusters that all seeds share, each with a backup and a binlog archive."""
     kube = platform.kube
     with ExitStack() as stack:
-        stack.enter_context(pytest.MonkeyPatch.context()).setenv("TIPHYS_BACKUP_KEY", KEY)
-        secret = {"metadata": {"name": "tiphys-backup-key"}, "stringData": {"key": KEY}}
-        kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", **secret})
-        stack.callback(kube.delete, "secrets", "tiphys-backup-key")
         stack.callback(platform.run_schedule, "schedule-binlogs")
         options = {"routers": 1, "mycnf": "sync_binlog=0;innodb_flush_log_at_trx_commit=2", "binlogs": "on"}
         sizes = {LARGE: 3, SMALL: 1}

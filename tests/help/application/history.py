@@ -1,0 +1,66 @@
+"""The observations of the test application. All times are values of `time.monotonic`."""
+
+from collections import Counter
+from dataclasses import dataclass, field
+from itertools import pairwise
+from typing import NamedTuple
+
+
+@dataclass
+class Period:
+    began: float
+    ended: float
+
+    @property
+    def seconds(self):
+        return self.ended - self.began
+
+    def overlap(self, other):
+        return max(0, min(self.ended, other.ended) - max(self.began, other.began))
+
+
+class EndedSession(NamedTuple):
+    """A session that a server or a Router has closed. `at` is the time at which the client noticed it."""
+
+    habit: str
+    connection_id: int
+    at: float
+
+
+@dataclass
+class History:
+    """The record that all clients add to.
+
+    Attributes:
+        acknowledged: The time of the acknowledgement for each ID in the table `ledger`.
+        stalls: The periods in which the application's own table lock or DDL statement held or awaited `stock`.
+            A stall that is still in progress ends at infinity.
+        errors: The number of errors for each habit and error number.
+    """
+
+    acknowledged: dict[int, float] = field(default_factory=dict)
+    stalls: list[Period] = field(default_factory=list)
+    ended_sessions: list[EndedSession] = field(default_factory=list)
+    errors: Counter = field(default_factory=Counter)
+
+    def outages(self, period, shortest=0.5):
+        """Return the parts of a period in which no client's write was acknowledged.
+
+        A stall is never an outage, because a part of the pool does not use the table that the application locks.
+        """
+        times = sorted(at for at in self.acknowledged.copy().values() if period.began < at < period.ended)
+        gaps = [Period(*pair) for pair in pairwise([period.began, *times, period.ended])]
+        return [gap for gap in gaps if gap.seconds >= shortest]
+
+    def downtime(self, period):
+        """Return the longest time without an acknowledged write, in seconds."""
+        return max(gap.seconds for gap in self.outages(period, shortest=0))
+
+    def summary(self, period):
+        writes = sum(period.began < at < period.ended for at in self.acknowledged.copy().values())
+        stalls = [stall.overlap(period) for stall in self.stalls if stall.overlap(period)]
+        ended = Counter(each.habit for each in self.ended_sessions if period.began < each.at < period.ended)
+        return (
+            f"{writes} writes, downtime {self.downtime(period):.2f} s, {len(self.outages(period))} outages, "
+            f"{len(stalls)} own stalls of up to {max(stalls, default=0):.1f} s, ended sessions {dict(ended)}"
+        )

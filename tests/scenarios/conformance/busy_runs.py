@@ -1,0 +1,124 @@
+"""Runs runbooks beside the test application, and compares their results with what the application saw."""
+
+import itertools
+import time
+from collections import Counter
+from contextlib import ExitStack, contextmanager
+
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.topology import server_addresses
+from steps.core.errors import Refused, StepError
+from tests.help.application.history import Period
+from tests.help.application.schema import USER
+from tests.help.mysql.moving_shop import repeating
+from tests.help.scenarios.busy_cluster import application_on, wait_for_writes
+from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS
+
+ATTEMPTS = 8
+TOLERANCE_SECONDS = 1
+SHORT_TRANSACTION_SECONDS = 4
+"""The `transaction-seconds` of odd seeds. Unlike the default, it is shorter than the application's longest locks."""
+OWN_STATE = "SELECT member_state FROM performance_schema.replication_group_members WHERE member_id = @@server_uuid"
+
+
+class Membership:
+    """Counts how often each server stops being an ONLINE member, and remembers those that had the state ERROR."""
+
+    def __init__(self, subject):
+        self.departures = Counter()
+        self.failed = set()
+        self._subject = subject
+        self._online = set()
+
+    def sample(self):
+        kube = self._subject.kube
+        login = root_credentials(kube, kube.cluster(self._subject.name))
+        addresses = server_addresses(kube.servers(self._subject.name))
+        states = {pod: _own_state(address, login) for pod, address in addresses.items() if address}
+        online = {pod for pod, state in states.items() if state == [("ONLINE",)]}
+        self.failed |= {pod for pod in self._online if states.get(pod) == [("ERROR",)]}
+        self.departures.update(self._online - online)
+        self._online = online
+
+
+def _own_state(address, login):
+    try:
+        with session(address, SERVER_PORT, login, timeout=30) as connection:
+            return query(connection, OWN_STATE)
+    except StepError:
+        return None
+
+
+class BusyRuns:
+    """The runs of one test. `cleanup` is closed at the end of the test."""
+
+    def __init__(self, subject, seed):
+        self.subject = subject
+        self.platform = subject.platform
+        self.seed = seed
+        self.cleanup = ExitStack()
+        self.application = None
+
+    @contextmanager
+    def beside_application(self, may_leave=(), may_fail=(), opening=None):
+        """Run the application, and watch the group.
+
+        Args:
+            may_leave: The pods that are meant to leave the group, each as often as it may do so.
+            may_fail: Those of them that may leave with the state ERROR.
+        """
+        membership = Membership(self.subject)
+        membership.sample()
+        with (
+            repeating(membership.sample, 1),
+            application_on(self.platform, self.subject.name, seed=self.seed, opening=opening) as self.application,
+        ):
+            wait_for_writes(self.application, 30)  # Meanwhile, the opening's habits take their locks.
+            yield
+            self.subject.wait_until_healthy()
+        assert membership.departures <= Counter(may_leave), f"members left the group: {membership.departures}"
+        assert membership.failed <= set(may_fail), f"members had the state ERROR: {membership.failed}"
+
+    def run(self, runbook, parameters=None):
+        """Run a runbook until it succeeds. It is repeated only after a refusal that names the application."""
+        parameters = self._usual_parameters(runbook) | (parameters or {})
+        for attempt in itertools.count(1):
+            done = self._run_once(runbook, parameters)
+            if done.phase == "Succeeded":
+                return done
+            may_repeat = attempt < ATTEMPTS and USER in self._refusals(done)
+            assert may_repeat, f"attempt {attempt} failed:\n{self.platform.logs(done)[-6000:]}"
+            wait_for_writes(self.application, 40)
+
+    def _usual_parameters(self, runbook):
+        usual = {"cluster": self.subject.name, "dry-run": "false"}
+        if self.seed % 2:
+            usual["transaction-seconds"] = SHORT_TRANSACTION_SECONDS
+        arguments = self.subject.kube.get("workflowtemplates", runbook)["spec"].get("arguments", {})
+        known = {each["name"] for each in arguments.get("parameters", [])}
+        return {name: value for name, value in usual.items() if name in known}
+
+    def _run_once(self, runbook, parameters):
+        name = self.platform.submit(runbook, **parameters)
+        began = time.monotonic()
+        done = self.platform.ended(name, RUN_SECONDS)
+        period = Period(began, time.monotonic())
+        history = self.application.history
+        reported = done.outputs.get("write-downtime-seconds")
+        print(
+            f"\nSeed {self.seed}: {name} {done.phase} in {period.seconds:.0f} s, reported downtime {reported or '-'}; "
+            f"application: {history.summary(period)}"
+        )
+        if done.phase == "Succeeded" and reported is not None:
+            agrees = reported and abs(float(reported) - history.downtime(period)) <= TOLERANCE_SECONDS
+            outages = [f"{each.seconds:.1f} s after {each.began - began:.1f} s" for each in history.outages(period)]
+            assert agrees, f"{name} reported {reported!r}, but the outages were {outages}\n{self.platform.logs(done)}"
+        return done
+
+    def _refusals(self, done):
+        """Return the messages of the refused steps of a run, and of the runs that it has started."""
+        runs = [run for run in self.subject.kube.all("workflows") if done.name in str(run["metadata"])]
+        nodes = [node for run in runs for node in run["status"].get("nodes", {}).values()]
+        refused = [node for node in nodes if node.get("outputs", {}).get("exitCode") == str(Refused.exit_code)]
+        return "\n".join(node.get("message", "") for node in refused)

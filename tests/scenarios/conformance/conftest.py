@@ -1,0 +1,61 @@
+"""The cluster and the backup key that the tests of a file share."""
+
+import base64
+from contextlib import ExitStack
+
+import pytest
+
+from tests.help.scenarios.platform_run import older_version
+from tests.help.scenarios.schedules import postponed
+from tests.scenarios.conformance.conformance_cluster import STORAGE_CLASS, Subject
+from tiphys.clients.cluster import Address, Cluster
+from tiphys.clients.s3 import bucket_of
+
+
+@pytest.fixture(scope="module")
+def bucket(platform):
+    """Prepare the platform. The schedules are postponed, because `reap` would remove what a run has left."""
+    kube = platform.kube
+    storage_class = {"metadata": {"name": STORAGE_CLASS}, "provisioner": "local", "allowVolumeExpansion": True}
+    kube._call("POST", "/apis/storage.k8s.io/v1/storageclasses", "create", body=storage_class)
+    with ExitStack() as stack:
+        stack.callback(kube._call, "DELETE", f"/apis/storage.k8s.io/v1/storageclasses/{STORAGE_CLASS}", "delete")
+        stack.enter_context(postponed(kube))
+        yield stack.enter_context(bucket_of(Cluster(Address(platform.home / "kubeconfig", None, kube.namespace))))
+
+
+@pytest.fixture(scope="module")
+def reusable():
+    """Hold the cluster that the next test can use, if there is one."""
+    subjects = []
+    yield subjects
+    for subject in subjects:
+        subject.delete()
+
+
+@pytest.fixture
+def subject(request, platform, bucket, reusable):
+    """Return a healthy cluster. It is shared until a test fails, or changes its version or number of servers."""
+    if not reusable:
+        reusable.append(Subject(platform, bucket))
+        reusable[0].deploy()
+    subject, failures = reusable[0], request.session.testsfailed
+    subject.wait_until_healthy()
+    subject.locks_seen.clear()
+    yield subject
+    resource = platform.kube.cluster(subject.name)
+    is_standard = (resource.server_count, resource.version) == (3, older_version())
+    if request.session.testsfailed > failures or not (is_standard and subject.is_reusable):
+        reusable.pop().delete()
+
+
+@pytest.fixture(scope="module")
+def backup_key(platform):
+    """Give the runs and this process a key, which physical backups require."""
+    key = base64.b64encode(bytes(range(32))).decode()
+    secret = {"metadata": {"name": "tiphys-backup-key"}, "stringData": {"key": key}}
+    platform.kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", **secret})
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("TIPHYS_BACKUP_KEY", key)
+        yield
+    platform.kube.delete("secrets", "tiphys-backup-key")
