@@ -22,6 +22,8 @@ from steps.cluster.restores.recovery import remove_channel
 from steps.cluster.topology import Topology, read_topology, server_addresses
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
+from steps.core.report.text import join_names
+from steps.migration._table_locks import locking_sessions
 from steps.migration.accounts import pairs, set_locked
 from steps.migration.channel import exclusive, open_channel
 from steps.migration.source import SourceServer
@@ -46,7 +48,11 @@ def freeze(kube: Kube, move: Move, source: Connection, run: str) -> Move:
         except mysql.connector.Error as error:
             if error.errno != mysql.connector.errorcode.ER_LOCK_WAIT_TIMEOUT:
                 raise
-            raise StepError("A long write or a table lock keeps the source from becoming read-only.") from error
+            blockers = join_names(locking_sessions(source) or ["it"])
+            raise StepError(
+                "A long write or a table lock keeps the source from becoming read-only. "
+                f"Wait for {blockers} to finish, and run cut-over again."
+            ) from error
     log("source-frozen", cluster=move.cluster)
     return move
 

@@ -32,6 +32,7 @@ from steps.core.polling import poll
 from steps.core.report.text import wrapped
 from steps.core.termination import fail_on_sigterm
 from steps.core.threads import map_in_threads
+from steps.migration._table_locks import locking_sessions, wait_for_table_locks
 from steps.migration.accounts import Accounts, choose_accounts, copy_accounts, with_lock
 from steps.migration.behavior import Behavior
 from steps.migration.channel import Channel, open_channel
@@ -285,12 +286,22 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
         is_frozen_by_person = bool(found.instruction)
         if is_frozen_by_person:
             move = self._wait_for_person(found, move, channel)
+        else:
+            self._wait_for_table_locks(channel)
         if not is_untouched(channel, self.primary, found.since):
             raise StepError("A client has changed the cluster's copy since the comparison.")
         with self.source.session() as source:
             if not is_frozen_by_person:
                 move = freeze(self.kube, move, source, self.workflow)
             return self._complete_copy(found, move, source, channel)
+
+    def _wait_for_table_locks(self, channel: Channel) -> None:
+        with self.source.session() as source:
+            if not locking_sessions(source):
+                return
+            wait_for_table_locks(source)
+        # The cluster must now apply the same DDL, which should not add to the downtime.
+        channel.catch_up(self.source, self.options.max_lag_seconds)
 
     def _complete_copy(self, found: _Found, move: Move, source: Connection, channel: Channel) -> Move:
         """Copy what a read-only source still has. Any error here leaves a move that can be reverted."""
