@@ -17,6 +17,9 @@ from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS
 
 ATTEMPTS = 8
 TOLERANCE_SECONDS = 1
+HANG_SECONDS = 30
+"""An outage of this length fails a run that reports no downtime. The machine's load cannot explain it."""
+WITH_OUTAGE = {"repair-cluster"}
 SHORT_TRANSACTION_SECONDS = 4
 """The `transaction-seconds` of odd seeds. Unlike the default, it is shorter than the application's longest locks."""
 OWN_STATE = "SELECT member_state FROM performance_schema.replication_group_members WHERE member_id = @@server_uuid"
@@ -111,9 +114,11 @@ class BusyRuns:
             f"application: {history.summary(period)}"
         )
         if done.phase == "Succeeded" and reported is not None:
-            agrees = reported and abs(float(reported) - history.downtime(period)) <= TOLERANCE_SECONDS
-            outages = [f"{each.seconds:.1f} s after {each.began - began:.1f} s" for each in history.outages(period)]
-            assert agrees, f"{name} reported {reported!r}, but the outages were {outages}\n{self.platform.logs(done)}"
+            is_truthful = reported and abs(float(reported) - history.downtime(period)) <= TOLERANCE_SECONDS
+        else:
+            is_truthful = runbook in WITH_OUTAGE or history.downtime(period) < HANG_SECONDS
+        outages = [f"{each.seconds:.1f} s after {each.began - began:.1f} s" for each in history.outages(period)]
+        assert is_truthful, f"{self.platform.logs(done)}\n{name} reported {reported!r}, but the outages were {outages}"
         return done
 
     def _refusals(self, done):

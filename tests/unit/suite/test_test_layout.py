@@ -31,3 +31,8 @@ def test_no_file_imports_a_test_file_or_a_conftest():
         if module in forbidden
     ]
     assert not found, "Move shared code to a module in tests/help."
+
+
+def test_application_shares_no_code_with_the_product():
+    imported = {module for path in (TESTS / "help/application").glob("*.py") for module in imported_modules(path)}
+    assert "mysql" in imported and not imported & {"steps", "tiphys"}
