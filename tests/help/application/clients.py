@@ -12,6 +12,7 @@ from enum import StrEnum
 import mysql.connector
 from mysql.connector import errorcode
 
+from tests.help.application.connection import Connection, execute
 from tests.help.application.history import EndedSession, History, Period
 from tests.help.application.schema import EVENT, MIGRATIONS, SCHEMA, TABLES, USER
 
@@ -38,12 +39,6 @@ IDLE_TRANSACTIONS = {Habit.IDLE_BEGIN, Habit.IDLE_AUTOCOMMIT_OFF}
 LOCKED_TABLE = {Habit.TABLE_LOCK}
 WAITING_DDL = {Habit.IDLE_BEGIN, Habit.DDL}
 OPENINGS = (BLOCKED_SECONDARIES, IDLE_TRANSACTIONS, LOCKED_TABLE, WAITING_DDL)
-
-
-def execute(connection, statement):
-    """Run a statement without a cursor, whose creation pings the server and so hides the error of a closed session."""
-    connection.cmd_query(statement)
-    return connection.get_rows()[0] if connection.unread_result else []
 
 
 class Application:
@@ -75,7 +70,7 @@ class Application:
         host, port = address
         login = {"user": USER, "password": self._password, "database": SCHEMA}
         timeouts = {"connection_timeout": 5, "read_timeout": TIMEOUT_SECONDS}
-        return closing(mysql.connector.connect(host=host, port=port, autocommit=True, **login, **timeouts))
+        return closing(Connection(host=host, port=port, autocommit=True, **login, **timeouts))
 
     @contextmanager
     def running(self):
