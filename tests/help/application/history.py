@@ -1,5 +1,6 @@
 """The observations of the test application. All times are values of `time.monotonic`."""
 
+import math
 from collections import Counter
 from dataclasses import dataclass, field
 from itertools import pairwise
@@ -42,6 +43,9 @@ class History:
     stalls: list[Period] = field(default_factory=list)
     ended_sessions: list[EndedSession] = field(default_factory=list)
     errors: Counter = field(default_factory=Counter)
+
+    def is_stalled(self):
+        return any(math.isinf(stall.ended) for stall in self.stalls)
 
     def outages(self, period, shortest=0.5):
         """Return the parts of a period in which no client's write was acknowledged.

@@ -13,9 +13,10 @@ from tests.help.application.history import Period
 from tests.help.application.schema import USER
 from tests.help.mysql.moving_shop import repeating
 from tests.help.scenarios.busy_cluster import application_on, wait_for_writes
+from tests.help.scenarios.platform_run import wait_for
 from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS
 
-ATTEMPTS = 8
+ATTEMPTS = 10
 TOLERANCE_SECONDS = 1
 HANG_SECONDS = 30
 """An outage of this length fails a run that reports no downtime. The machine's load cannot explain it."""
@@ -92,7 +93,7 @@ class BusyRuns:
                 return done
             may_repeat = attempt < ATTEMPTS and USER in self._refusals(done)
             assert may_repeat, f"attempt {attempt} failed:\n{self.platform.logs(done)[-6000:]}"
-            wait_for_writes(self.application, 40)
+            wait_for(lambda: not self.application.history.is_stalled(), "the table lock or the DDL to end")
 
     def _usual_parameters(self, runbook):
         usual = {"cluster": self.subject.name, "dry-run": "false"}
