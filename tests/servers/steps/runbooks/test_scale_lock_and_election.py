@@ -143,8 +143,8 @@ def test_approval_covers_another_new_primary_but_not_an_added_switch(kube, serve
     assert f"make {heaviest} the primary" in ask_and_approve(kube, "demo", monkeypatch, lambda: scale(2)).plan
     assert actions == []
     set_weight(servers[1], 10)
-    scale(2)
-    assert actions == ["make demo-0 the primary", "remove server demo-2 (2 left)"]
+    assert scale(2).primary == "demo-0"
+    assert actions == ["remove server demo-2 (2 left)"]
 
     ask_and_approve(kube, "demo", monkeypatch, lambda: scale(2))
     move_primary(kube, "demo", "demo-2", ROOT)

@@ -248,13 +248,14 @@ def test_set_topology_skips_an_unsound_member_unless_it_is_named_and_accepted(ku
 
 
 @pytest.mark.variation
-def test_busy_or_lagging_members_are_not_refused(kube, group):
+def test_busy_or_lagging_members_are_not_taken_for_diverged(kube, group):
     with writing(group[0], group[0]):
         for _ in range(3):
             assert "diverged" not in switch(dry_run=True).summary
         with session(group[1].address, 3306, ROOT) as blocker:
             query(blocker, "LOCK TABLES shop.t READ")
-            assert "diverged" not in switch("demo-1", dry_run=True).summary
+            summary = switch(dry_run=True).summary
+            assert "locking shop.t" in summary and "diverged" not in summary
     sql(group[0], TO_MULTI)
     with writing(*group):
         for pod in ("demo-0", "demo-1"):
