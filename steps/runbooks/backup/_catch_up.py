@@ -7,7 +7,6 @@ from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 
 from steps.backups.binlogs._first_commit import first_commit
-from steps.backups.binlogs.archive.documents import iso
 from steps.backups.binlogs.commits import latest_commit
 from steps.backups.binlogs.members import read_logs
 from steps.backups.catalog._data_time import Freshness
@@ -78,7 +77,7 @@ class CatchUp:
         if begin < self._started and begin <= until:
             # A retried step has found the operator's dump of an earlier attempt, which was current at that time.
             return Freshness(begin)
-        age = "of unknown age" if until == _UNKNOWN_TIME else f"from {iso(until)}"
+        age = "of unknown age" if until == _UNKNOWN_TIME else f"from {until:%Y-%m-%d %H:%M:%S} UTC"
         behind = (
             f"The backup's data is {age}, because {pod or 'its source'} lacked {counted(len(missing), 'transaction')} "
             f"from before the start. {self._causes.get(pod, '')}"
@@ -108,8 +107,8 @@ class CatchUp:
                     missing[member] = len(self._committed - self._executed(member))
             yield elapsed, missing
             if elapsed >= FIRST_CHOICE_SECONDS and not is_logged:
-                backlogs = [f"{member.pod} lacks {counted(count, 'transaction')}" for member, count in missing.items()]
-                log("backup-source-awaited", missing=", ".join(backlogs))
+                lags = (f"{member.pod} lacks {counted(count, 'transaction')}" for member, count in missing.items())
+                log("backup-source-awaited", missing=", ".join(lags))
                 is_logged = True
 
     def _executed(self, member: Member) -> GtidSet:

@@ -105,6 +105,7 @@ def back_up_by_operator(
         left_out = {*internal, credentials.user}
         second_passwords = frozenset(each for each in with_second_password(connection) if each[0] not in left_out)
     events = read_group_events(topology, credentials).intended
+    started = time.monotonic()
     catch_up = CatchUp(topology, credentials)
     # The operator may choose any secondary.
     catch_up.wait_for_all([member for member in topology.secondaries if member.address])
@@ -128,7 +129,7 @@ def back_up_by_operator(
         second_passwords,
         catch_up,
     )
-    manifest, seconds = back_up(
+    manifest, _ = back_up(
         kube,
         bucket,
         settings,
@@ -144,7 +145,7 @@ def back_up_by_operator(
             tables=manifest.keyless,
             meaning="Group Replication will reject the rows of these tables during a restore",
         )
-    return manifest, seconds
+    return manifest, time.monotonic() - started
 
 
 def back_up(
