@@ -11,7 +11,7 @@ from steps.backups.binlogs.commits import latest_commit
 from steps.backups.binlogs.members import read_logs
 from steps.backups.catalog._data_time import Freshness
 from steps.backups.dumping.snapshot import ServerBusy
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import ANSWER_SECONDS, executed
 from steps.cluster._activity.read import read_member
@@ -25,6 +25,9 @@ WAIT_SECONDS = 60.0
 FIRST_CHOICE_SECONDS = 2.0
 """Time for which only the first choice is accepted. On a busy cluster, every secondary is briefly behind."""
 _MOST_BLOCKERS = 3
+_QUEUED_COMMITS = (
+    "SELECT 1 FROM performance_schema.threads WHERE processlist_state = 'Waiting for preceding transaction to commit'"
+)
 _UNKNOWN_TIME = datetime.fromtimestamp(0, UTC)
 
 
@@ -37,6 +40,7 @@ class CatchUp:
         self._primary = topology.primary
         self._credentials = credentials
         self._causes: dict[str, str] = {}
+        self._blocked: set[str] = set()
         # Read the clock first, so that the GTID set has everything up to that time.
         self._started = datetime.now(UTC).replace(microsecond=0)
         self._committed = self._executed(self._primary)
@@ -97,6 +101,21 @@ class CatchUp:
             advice = f". No backup was taken. {causes} Try again when it has caught up, or set server=primary."
             raise ServerBusy(error.reason, advice) from error
 
+    def require_possible_clone(self, member: Member) -> None:
+        """Raise StepError if transactions are queued behind a blocked one on the member.
+
+        They are already prepared, so a clone would wait five minutes for them and then fail
+        (`Clone_Snapshot::wait_for_binlog_prepared_trx` in InnoDB).
+        """
+        if member.pod not in self._blocked:
+            return
+        with session(member.address, SERVER_PORT, self._credentials, what=member.pod) as connection:
+            if query(connection, _QUEUED_COMMITS):
+                raise StepError(
+                    f"No backup was taken, because MySQL cannot clone {member.pod} while transactions wait to commit. "
+                    f"{self._causes[member.pod]} Try again when it has caught up, or set server=primary."
+                )
+
     def _watch(self, members: Sequence[Member]) -> Iterator[tuple[float, dict[Member, int]]]:
         """Yield the elapsed time and the number of transactions that each reachable member lacks."""
         is_logged = False
@@ -122,6 +141,7 @@ class CatchUp:
         if activity.error:
             cause = f"The sessions of {member.pod} could not be read: {activity.error.rstrip('.')}."
         elif blockers := [str(each) for each in activity.applier_blockers]:
+            self._blocked.add(member.pod)
             cause = f"The applier of {member.pod} was blocked by {join_names(blockers, _MOST_BLOCKERS)}."
         else:
             cause = f"No session blocked the applier of {member.pod}."

@@ -428,6 +428,8 @@ def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
     bases = _base_finder(job)
     catch_up = CatchUp(topology, credentials)
     source = _wait_for_source(job, catch_up, queues, bases)
+    if job.physical:
+        catch_up.require_possible_clone(source)
     name = f"{topology.cluster}-{datetime.now(UTC):%Y%m%d-%H%M%S}"
     log("backup-started", backup=name, source=source.pod, role=source.role, behind=queues.get(source.id, 0))
     # On the primary, DDL that waits for a reader's table would block all queries on it. The instance lock avoids that.

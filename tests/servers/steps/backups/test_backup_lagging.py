@@ -15,6 +15,7 @@ from steps.backups.encryption import Keyring
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.topology import majority_topology, read_views
+from steps.core.errors import StepError
 from steps.runbooks.backup import _catch_up
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.backup.step import BackupJob, _outputs, back_up
@@ -96,8 +97,7 @@ def test_stale_backup_has_the_time_of_its_data_and_names_the_blocker(group, job,
     before = now()
     (holder,) = block(1)
     after = now()
-    # A known limit: a clone does not finish while later transactions wait behind the blocked one (seen on 8.4).
-    later = 0 if physical else 20
+    later = 0 if physical else 20  # The next test has a physical backup with later transactions.
     for _ in range(later):
         sql(group[0], "INSERT INTO shop.orders VALUES ()")
     wait_for_a_free_name()
@@ -107,6 +107,15 @@ def test_stale_backup_has_the_time_of_its_data_and_names_the_blocker(group, job,
     assert manifest.rows == 0
     behind = _outputs(manifest, seconds).behind
     assert f"member-1 lacked {1 + later} transaction" in behind and f"session {holder.connection_id}" in behind
+
+
+@pytest.mark.variation
+def test_physical_backup_names_the_blocker_instead_of_waiting_for_queued_commits(group, job, block):
+    sql(group[0], "CREATE TABLE shop.orders LIKE shop.t")
+    (holder,) = block(1)
+    sql(group[0], *["INSERT INTO shop.orders VALUES ()"] * 20)
+    with pytest.raises(StepError, match=f"cannot clone member-1.*session {holder.connection_id}"):
+        back_up(replace(job, physical=True, server="member-1"))
 
 
 @pytest.mark.variation
