@@ -19,6 +19,7 @@ class Owner(Enum):
     REPLICATION = "replication"
     OPERATOR = "the operator or a Router"
     TIPHYS = "Tiphys"
+    SERVER = "the server"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -35,6 +36,7 @@ class Session:
         in_transaction: Whether a transaction is open. A single read in autocommit mode does not count.
         rows_modified: Number of row changes that a rollback would undo.
         table_locks: The objects that it holds or requests with LOCK TABLES or FLUSH TABLES.
+        has_slow_write: Whether a statement that writes has been running or waiting for more than a second.
         is_ending: Whether it was killed, or is rolling back.
         waits_for: The object whose lock it has requested, if any.
         blocked_by: IDs of the sessions that are in the way of that request.
@@ -52,6 +54,7 @@ class Session:
     rows_modified: int = 0
     table_locks: tuple[str, ...] = ()
     runs_ddl: bool = False
+    has_slow_write: bool = False
     is_ending: bool = False
     waits_for: str = ""
     blocked_by: frozenset[int] = frozenset()
@@ -61,12 +64,19 @@ class Session:
         """A key that is the same in two readings only if the session still does the same work."""
         return self.pod, self.id, self.work_id
 
+    @property
+    def delays_read_only(self) -> bool:
+        """Whether making the server read-only could wait for this session. All writes would then wait as well."""
+        return bool(self.table_locks) or self.runs_ddl or self.has_slow_write
+
     def __str__(self) -> str:
         details = [f"{self._occupation()} for {format_duration(self.seconds)}"]
         if self.in_transaction and not self.runs_ddl:
             details.append(f"{counted(self.rows_modified, 'row')} changed")
         if self.statement:
             details.append(self.statement)
+        if self.blocked_by:
+            details.append(f"waiting for session {join_names([str(each) for each in sorted(self.blocked_by)], 3)}")
         text = f"session {self.id} of {self.user}@{self.host} on {self.pod} ({', '.join(details)})"
         # Names of accounts and tables can contain line breaks and a terminal's escape sequences.
         return "".join(character if character.isprintable() else "?" for character in text)

@@ -203,6 +203,7 @@ class _Rows:
             rows_modified=innodb.rows_modified,
             table_locks=tuple(sorted({each.target for each in table_locks})),
             runs_ddl=bool(ddl_locks),
+            has_slow_write=thread.seconds > 1 and any(each.announces_write for each in locks),
             is_ending=thread.command == "Killed" or innodb.state == "ROLLING BACK",
             waits_for=next(iter(requested), ""),
             blocked_by=frozenset(self.threads[each].session for each in blockers),
@@ -220,6 +221,8 @@ class _Rows:
     def _owner(self, thread: _Thread) -> Owner:
         if thread.is_replication:
             return Owner.REPLICATION
+        if thread.command == "Daemon":
+            return Owner.SERVER
         if thread.session in self._own or thread.user == ARCHIVER:
             return Owner.TIPHYS
         return Owner.OPERATOR if is_internal(thread.user) else Owner.APPLICATION

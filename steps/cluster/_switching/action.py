@@ -8,13 +8,14 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
-from steps.cluster._activity.model import Session, describe_sessions
+from steps.cluster._activity.model import Owner, Session, describe_sessions
 from steps.cluster._activity.read import POLL_SECONDS, activity_session
 from steps.cluster._switching.quiet import QuietWait, read_open_work, record_ended
 from steps.cluster._switching.rules import LONG_PAUSE_SECONDS, SwitchRules, is_short
 from steps.cluster.locks._history import HistoryStore
 from steps.cluster.topology import Member
 from steps.core.errors import Temporary
+from steps.core.log import log
 from steps.core.polling import now
 from steps.core.threads import start_daemon
 
@@ -27,7 +28,8 @@ class GroupAction:
         caller: The member on which MySQL's function is called.
         writers: The members whose sessions could delay the action, or lose their work in it.
         timeout: Seconds to wait for the function.
-        blocks_clients: Whether the function gets `transaction_seconds`, and so rejects statements while it waits.
+        blocks_clients: Whether writes stop while the function is running.
+        uses_timeout: Whether the function gets `transaction_seconds`, after which MySQL ends the open transactions.
         demotes: Whether `writers` become read-only.
     """
 
@@ -38,6 +40,7 @@ class GroupAction:
     history: HistoryStore
     timeout: float
     blocks_clients: bool = False
+    uses_timeout: bool = False
     demotes: bool = True
 
     def run(self, prove: Callable[[], list[str]], call: Callable[[Connection], None]) -> None:
@@ -87,11 +90,12 @@ class GroupAction:
                 if now() - started > self.timeout:
                     raise _unfinished(f"{self.timeout:.0f} s have passed", current)
             result.result()
-            # MySQL does not wait for a transaction under autocommit=0, which can then no longer commit.
-            lost = _still_open(watchers, sessions) if self.demotes else []
-            if self.blocks_clients and now() - started >= self.rules.grace_seconds:
-                lost = awaited
-            record_ended([each for each in lost if each.rows_modified or not is_short(each)], self.history)
+            if self.uses_timeout and now() - started >= self.rules.grace_seconds:
+                record_ended([each for each in awaited if each.in_transaction], self.history)
+            elif self.demotes:
+                # MySQL does not wait for a transaction under autocommit=0, whose changes can no longer be committed.
+                writing = [each for each in _still_open(watchers, sessions) if each.rows_modified]
+                record_ended([each for each in writing if each.owner is Owner.APPLICATION], self.history)
         finally:
             self._record_pause(now() - started, awaited)
 
@@ -101,6 +105,7 @@ class GroupAction:
         cause = "the new primary had to catch up"
         if awaited:
             cause = f"MySQL blocked all clients while it waited for {describe_sessions(awaited)}"
+        log("warning-given", message=f"The switch stopped writes for about {seconds:.0f} s: {cause}.")
         with self.history.updating() as history:
             history.add_pause(seconds, cause)
 

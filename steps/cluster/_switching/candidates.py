@@ -8,6 +8,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.held_gtids import executed, wait_for_gtids
 from steps.cluster._activity.model import Owner, describe_sessions
 from steps.cluster._activity.read import POLL_SECONDS, activity_session, query_activity
+from steps.cluster._switching.rules import open_work
 from steps.cluster.restarts.election import choose_primary
 from steps.cluster.topology import Member
 from steps.core.errors import Temporary
@@ -28,8 +29,9 @@ def why_unready(candidate: Member, primary: Member, credentials: Credentials) ->
                 has_applied = wait_for_gtids(connection, executed(source), APPLY_SECONDS)
                 activity = query_activity(connection, candidate.pod, row_waits=not has_applied)
                 # On an idle cluster, a member with a table lock has caught up, but the next write would wait.
-                clients = [each for each in activity.sessions.values() if each.owner is not Owner.REPLICATION]
-                blockers = activity.applier_blockers or [each for each in clients if each.table_locks]
+                # At the end of multi-primary mode, the candidate also becomes read-only for a moment.
+                clients = [each for each in open_work([activity]) if each.owner is not Owner.REPLICATION]
+                blockers = activity.applier_blockers or [each for each in clients if each.delays_read_only]
                 if has_applied and not blockers:
                     return ""
     except Temporary as error:

@@ -53,9 +53,11 @@ class QuietWait:
                 # The proof comes first, so that no session is ended for a switch that is then refused.
                 obstacles = prove()
                 self._read()
-                if not obstacles:
-                    if self._may_switch():
-                        break
+                if obstacles:
+                    log("sessions-awaited", missing="; ".join(obstacles))
+                elif self._may_switch():
+                    break
+                else:
                     self._end(self._sessions_to_end())
             obstacles += self._rules.refusals(self._lasting_blockers())
             if obstacles and elapsed >= self._rules.wait_seconds:
@@ -106,7 +108,9 @@ class QuietWait:
         # A session that waits for a lock can often finish once the holder's rollback has ended.
         if now() - self._last_rollback < OLD_SECONDS:
             return []
-        return [each for each in overdue if not each.waits_for] or overdue
+        if any(not each.waits_for for each in self._blockers):
+            return [each for each in overdue if not each.waits_for]
+        return overdue
 
     def _lasting_blockers(self) -> list[Session]:
         """Return the sessions because of which the wait should be given up."""

@@ -106,7 +106,7 @@ class SwitchRules:
     def leaves_to_mysql(self, session: Session) -> bool:
         """Return whether the user has chosen to switch without waiting for a session."""
         ignores_transactions = self.transaction_seconds is None and OPEN_TRANSACTIONS in self.accepted
-        return ignores_transactions and not (session.table_locks or session.runs_ddl)
+        return ignores_transactions and not session.delays_read_only
 
     def missing_acceptance(self, session: Session) -> str:
         """Return the name that `accept` needs before a session may be ended, or an empty string."""
@@ -137,10 +137,16 @@ class SwitchRules:
 
 
 def open_work(activities: Iterable[MemberActivity]) -> list[Session]:
-    """Return the sessions that would delay a switch or lose their work in it. Replication is not affected."""
-    sessions = [session for activity in activities for session in activity.sessions.values()]
-    clients = [each for each in sessions if each.owner is not Owner.REPLICATION]
-    return [each for each in clients if each.in_transaction or each.table_locks or each.runs_ddl]
+    """Return the sessions that would delay a switch or lose their work in it."""
+    return [session for activity in activities for session in activity.sessions.values() if _is_affected(session)]
+
+
+def _is_affected(session: Session) -> bool:
+    if session.owner is Owner.SERVER:
+        return False  # The event scheduler briefly takes the locks of DDL each time that it starts an event.
+    if session.owner is Owner.REPLICATION:
+        return session.runs_ddl
+    return session.in_transaction or session.delays_read_only
 
 
 def is_short(session: Session) -> bool:

@@ -174,6 +174,7 @@ def _demote_others(
         rules=rules,
         history=HistoryStore(kube, topology.cluster, rules.workflow),
         timeout=seconds,
+        blocks_clients=True,
     )
     action.run(
         lambda: _lag_refusals(chosen, topology, credentials),

@@ -79,6 +79,7 @@ def move_primary(
         history=HistoryStore(kube, cluster, rules.workflow),
         timeout=timeout + sum(limit),
         blocks_clients=bool(limit),
+        uses_timeout=bool(limit),
     )
     action.run(candidates.prove, call)
     _wait_for_majority(kube, cluster, credentials, candidates.chosen, timeout)

@@ -186,7 +186,10 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
             )
             multi_primary.write(self.kube, self.cluster, record)
             self.record = record
-            to_multi(self.kube, self.cluster, self.credentials, record, seconds, rules)
+            record = to_multi(self.kube, self.cluster, self.credentials, record, seconds, rules)
+            if options.lifetime:  # It counts from the switch, which may have waited for sessions.
+                self.record = replace(record, expires=expiry_time(found.lifetime_seconds))
+                multi_primary.write(self.kube, self.cluster, self.record)
         self.mode = found.target
 
     def verify(self, found: _Found) -> None:

@@ -259,6 +259,17 @@ def test_mode_switch_ends_a_table_lock_only_if_it_may(kube, group, old, sessions
 
 
 @pytest.mark.variation
+def test_mode_switch_does_not_start_while_an_applier_waits_in_ddl(kube, group, old, sessions):
+    set_topology.call(**TARGET, mode="multi-primary")
+    [report] = block_appliers(sessions, old, group[0])
+    back = {**TARGET, "mode": "single-primary", "accept": "open-transactions"}
+    with pytest.raises(Refused, match=f"waiting for session {report}"):
+        set_topology.call(**back, timeout_seconds=2)
+    sessions.hold(old, "INSERT INTO orders () VALUES ()")
+    assert f"session {report} of app" in one_line(set_topology.call(**back, transaction_seconds=1).summary)
+
+
+@pytest.mark.variation
 def test_events_resume_after_each_switch_and_before_the_end_of_the_run(kube, group, old, sessions):
     sessions.hold(old, EVENT)
     with keeping_events(kube, "demo"):
