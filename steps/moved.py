@@ -171,9 +171,7 @@ def _apply_changes(module: ModuleType, lines: dict[str, str]) -> None:
         name, _, member = path.partition(".")
         if name not in vars(module):
             raise ImportError(f"moved.txt lists {module.__name__}:{entry}, but {name} does not exist. Update the line.")
-        if member == "*":
-            _resolve(new)(getattr(module, name))
-        elif "," in keyword:
+        if "," in keyword:
             _wrap(module, path, _with_options, (keyword.split(","), new))
         elif keyword and ":" in new:
             _wrap(module, path, _with_converter, (keyword, new))
@@ -294,6 +292,10 @@ def _with_options(function: _Function, name: str, change: tuple[list[str], str])
 
     @wraps(function)
     def call(*arguments: Any, **keywords: Any) -> Any:
+        # Each released signature requires at least two arguments.
+        passes_object = len(arguments) + len(keywords) == 1
+        if passes_object:
+            return function(*arguments, **keywords)
         return _resolve(adapter)(function, parameters, *arguments, **keywords)
 
     return call

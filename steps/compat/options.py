@@ -11,12 +11,8 @@ from typing import Any
 def from_parameters(current: Callable[..., Any], names: Sequence[str], /, *arguments: Any, **keywords: Any) -> Any:
     """Call `current` with an options object that is built from a call with the released parameters `names`.
 
-    Each released signature requires at least two arguments. A call with one argument therefore passes the object, and
-    is forwarded unchanged, whatever the object's class. Omitted parameters get their option's default.
+    Omitted parameters get their option's default.
     """
-    passes_object = len(arguments) + len(keywords) == 1
-    if passes_object:
-        return current(*arguments, **keywords)
     [parameter] = inspect.signature(current).parameters
     options = typing.get_type_hints(current)[parameter]
     if len(arguments) > len(names):

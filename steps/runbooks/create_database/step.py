@@ -100,7 +100,7 @@ class _Found:
     unfinished: str | None
 
 
-class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found]):
+class _CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found]):
     declaration = RUNBOOK
     result = ""
 
@@ -306,4 +306,4 @@ def _refusal(reason: str, *advice: Advice) -> Plan[_Found]:
 @step(RUNBOOK.name, "change")
 def create_database(options: CreateDatabaseOptions) -> CreateDatabaseOutputs:
     """Create a database, an account with rights on only that database, and a Secret with the connection details."""
-    return CreateDatabase(options).run()
+    return _CreateDatabase(options).run()

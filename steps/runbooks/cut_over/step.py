@@ -142,7 +142,7 @@ class _Found:
     accepted: Sequence[str] = ()
 
 
-class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
+class _CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
     declaration = RUNBOOK
     always_asks = True
     _copied_accounts: Accounts | None = None
@@ -385,9 +385,9 @@ def _raise_counters(target: Connection, source: Inventory, copy: Inventory) -> N
                 query(target, f"ALTER TABLE {name} AUTO_INCREMENT = {theirs[2]}, ALGORITHM = INPLACE")
 
 
-def _settled(options: CutOverOptions) -> CutOver:
+def _settled(options: CutOverOptions) -> _CutOver:
     """Return the change, after ending the interrupted attempt that may be keeping the applications from writing."""
-    change = CutOver(options)
+    change = _CutOver(options)
     if not change.dry_run and not lock_refusals(change.kube.cluster(change.cluster), change.workflow):
         settle(change.kube, change.cluster)
     return change

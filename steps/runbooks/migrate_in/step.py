@@ -112,7 +112,7 @@ class _Found:
     later_cures: Sequence[Advice] = ()
 
 
-class MoveChange(Change[MigrateInOptions, MigrateInOutputs, _Found]):
+class _MoveChange(Change[MigrateInOptions, MigrateInOutputs, _Found]):
     """The parts that the modes of the step have in common."""
 
     declaration = RUNBOOK
@@ -168,7 +168,7 @@ class MoveChange(Change[MigrateInOptions, MigrateInOutputs, _Found]):
         retry_on_conflict(lambda: store(self.kube, self.kube.cluster(self.cluster), move), "The move was not recorded")
 
 
-class Follow(MoveChange):
+class _Follow(_MoveChange):
     """Starts or continues a move."""
 
     def plan_move(self, target: Connection, move: Move | None) -> Plan[_Found]:
@@ -385,7 +385,7 @@ class Follow(MoveChange):
         return path
 
 
-class Pause(MoveChange):
+class _Pause(_MoveChange):
     """Removes the channel, so that the servers can be restarted or the primary can change."""
 
     def plan_move(self, target: Connection, move: Move | None) -> Plan[_Found]:
@@ -402,7 +402,7 @@ class Pause(MoveChange):
         self.verdict, self.result = "paused", f"The move is paused. The source must keep {move.file} and later binlogs."
 
 
-class Abandon(MoveChange):
+class _Abandon(_MoveChange):
     """Ends a move without contacting the source."""
 
     def plan_move(self, target: Connection, move: Move | None) -> Plan[_Found]:
@@ -433,7 +433,7 @@ def migrate_in(options: MigrateInOptions) -> MigrateInOutputs:
     if options.pause + options.start_over + options.abandon > 1:
         raise BadParameters("Set only one of pause, start-over and abandon.")
     if options.abandon:
-        return Abandon(options).run()
+        return _Abandon(options).run()
     if options.pause:
-        return Pause(options).run()
-    return Follow(options).run()
+        return _Pause(options).run()
+    return _Follow(options).run()

@@ -73,7 +73,7 @@ class _Found:
     text: str
 
 
-class PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs, _Found]):
+class _PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs, _Found]):
     declaration = RUNBOOK
 
     def __init__(self, options: PurgeBinlogsOptions) -> None:
@@ -154,7 +154,7 @@ class PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs, _Found]):
 @step(RUNBOOK.name, "change")
 def purge_binlogs(options: PurgeBinlogsOptions) -> PurgeBinlogsOutputs:
     """Purge the binary log files that the archive and all servers already have, and that are older than `keep`."""
-    return PurgeBinlogs(options).run()
+    return _PurgeBinlogs(options).run()
 
 
 def survey_cluster(kube: Kube, cluster: str) -> Survey:

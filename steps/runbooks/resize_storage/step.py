@@ -85,7 +85,7 @@ class _Found:
     git_change: str = ""
 
 
-class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs, _Found]):
+class _ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs, _Found]):
     declaration = RUNBOOK
     polls_stop_reason = True
     growth: Growth | None = None
@@ -211,4 +211,4 @@ def resize_storage(options: ResizeStorageOptions) -> ResizeStorageOutputs:
 
     The cluster need not be healthy. A server is restarted only if its file system cannot grow while it is mounted.
     """
-    return ResizeStorage(options).run()
+    return _ResizeStorage(options).run()

@@ -96,7 +96,7 @@ class _Found:
     warnings: Sequence[str]
 
 
-class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutputs, _Found]):
+class _RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutputs, _Found]):
     """The rotation of the selected accounts. Each method first checks what is still missing."""
 
     declaration = RUNBOOK
@@ -253,7 +253,7 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
 @step(RUNBOOK.name, "change")
 def rotate_credentials(options: RotateCredentialsOptions) -> RotateCredentialsOutputs:
     """Change the passwords of root, the operator and the Routers. MySQL accepts both passwords during the change."""
-    return RotateCredentials(options).run()
+    return _RotateCredentials(options).run()
 
 
 def _members_missing(snapshot: ClusterSnapshot) -> str:

@@ -104,7 +104,7 @@ class _Found:
     git_change: str = ""
 
 
-class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
+class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
     declaration = RUNBOOK
 
     def __init__(self, options: ScaleClusterOptions) -> None:
@@ -286,7 +286,7 @@ def scale_cluster(options: ScaleClusterOptions) -> ScaleClusterOutputs:
     before the next change. If the primary is to be removed, another member becomes the primary first. Changes that
     would break the quorum are refused.
     """
-    return ScaleCluster(options).run()
+    return _ScaleCluster(options).run()
 
 
 def _spec_change(current: CurrentSize, servers: int | None, routers: int | None) -> dict[str, Any]:

@@ -108,7 +108,7 @@ class _Found:
     git_change: str = ""
 
 
-class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Found]):
+class _SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Found]):
     declaration = RUNBOOK
     rollout: Rollout | None = None
     _later_warnings: Sequence[str] = ()
@@ -260,7 +260,7 @@ def set_resources(options: SetResourcesOptions) -> SetResourcesOutputs:
     The change is rolled back if a pod stays Pending or is killed for lack of memory, unless servers were already down
     because of OOM kills.
     """
-    return SetResources(options).run()
+    return _SetResources(options).run()
 
 
 def outputs_of(run: MeasuredRun, summary: str, warnings: Sequence[str], git_change: str) -> SetResourcesOutputs:

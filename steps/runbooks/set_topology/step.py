@@ -97,7 +97,7 @@ class _Found:
     obstacles: Sequence[Finding]
 
 
-class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
+class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
     """One attempt to switch the mode.
 
     Attributes:
@@ -272,7 +272,7 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
 @step(RUNBOOK.name, "change")
 def set_topology(options: SetTopologyOptions) -> SetTopologyOutputs:
     """Switch a group to multi-primary mode or back, and verify it with the majority view and with test writes."""
-    return SetTopology(options).run()
+    return _SetTopology(options).run()
 
 
 def _warnings(lifetime: str | None) -> list[str]:

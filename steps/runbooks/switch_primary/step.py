@@ -100,7 +100,7 @@ class _Found:
     alternatives: Sequence[str] = ()
 
 
-class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _Found]):
+class _SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _Found]):
     declaration = RUNBOOK
     interval = INTERVAL_SECONDS
     completed = "The primary was switched"
@@ -255,7 +255,7 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _
 @step(NAME, "change")
 def switch_primary(options: SwitchPrimaryOptions) -> SwitchPrimaryOutputs:
     """Make another member the primary, verify that the majority agrees, and wait until every Router follows."""
-    return SwitchPrimary(options).run()
+    return _SwitchPrimary(options).run()
 
 
 def describe_routers(routers: int) -> str:

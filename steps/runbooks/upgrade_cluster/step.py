@@ -200,7 +200,7 @@ class _Found:
     state: Mapping[str, Any]
 
 
-class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs, _Found]):
+class _UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs, _Found]):
     declaration = RUNBOOK
     completed = "All members now run the new version"
     upgrade: RollingUpgrade | None = None
@@ -292,7 +292,7 @@ def upgrade_cluster(options: UpgradeClusterOptions) -> UpgradeClusterOutputs:
     The checks of check-upgrade run first. Each server must catch up and report the new version before the next one
     stops. If a server fails to start, the upgrade is rolled back as far as MySQL allows.
     """
-    return UpgradeCluster(options).run()
+    return _UpgradeCluster(options).run()
 
 
 def _request(kube: Kube, options: CheckUpgradeOptions | UpgradeClusterOptions, *, make_backup: bool) -> UpgradeRequest:

@@ -11,6 +11,7 @@ from steps import api
 from steps.cluster.locks import cluster_lock
 from steps.core import advice
 from tests.help import PROJECT
+from tests.help.scenarios.shop_writers import connect
 from tests.help.waiting import eventually
 from workflows.building.containers import IMAGE
 
@@ -19,16 +20,40 @@ pytestmark = pytest.mark.both_versions
 PAGE = PROJECT / "docs/python-api.md"
 
 
+def install_example(platform, page, folder):
+    """Create the template of a page's example, with the image and the path that the local platform needs."""
+    for code, name in re.findall(r"```python\n(# (\S+)\n.*?)```", page.read_text(), re.DOTALL):
+        code = re.sub(r"registry\.example\.com/[a-z-]+:1", IMAGE, code).replace("/app/", f"{folder}/")
+        (folder / name).write_text(code)
+    [template] = folder.glob("*_template.py")
+    manifest = subprocess.check_output([sys.executable, template], cwd=folder, text=True)
+    platform.kube.create("workflowtemplates", yaml.safe_load(manifest))
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize(
+    ("release", "runbook", "outputs"),
+    [("0.4.0", "analyze-tables", {"tables": "1"}), ("0.5.0", "freeze-schema", {"summary": "The schema is read-only."})],
+)
+def test_example_of_an_earlier_release_runs_unchanged(platform, demo, tmp_path, release, runbook, outputs):
+    install_example(platform, PROJECT / f"tests/data/examples/python-api-{release}.txt", tmp_path)
+    with connect(platform, demo) as connection:
+        api.query(connection, "CREATE SCHEMA example")
+        try:
+            api.query(connection, "CREATE TABLE example.t (id INT PRIMARY KEY)")
+            assert outputs.items() <= platform.succeeds(runbook, cluster=demo, schema="example").outputs.items()
+        finally:
+            api.query(connection, "ALTER SCHEMA example READ ONLY = 0")
+            api.query(connection, "DROP SCHEMA example")
+            platform.kube.delete("workflowtemplates", runbook)
+
+
 @pytest.mark.variation
 def test_the_documented_runbook_plans_rolls_back_and_gives_advice(platform, demo, tmp_path):
     def is_read_only():
         return "READ ONLY = 1" in api.query(connection, "SHOW CREATE SCHEMA `custom runbook`")[0][1]
 
-    for code, name in re.findall(r"```python\n(# (\S+)\n.*?)```", PAGE.read_text(), re.DOTALL):
-        code = code.replace("registry.example.com/freeze-schema:1", IMAGE).replace("/app/", f"{tmp_path}/")
-        (tmp_path / name).write_text(code)
-    manifest = subprocess.check_output([sys.executable, "freeze_template.py"], cwd=tmp_path, text=True)
-    platform.kube.create("workflowtemplates", yaml.safe_load(manifest))
+    install_example(platform, PAGE, tmp_path)
     credentials = api.root_credentials(platform.kube, platform.kube.cluster(demo))
     primary = api.read_topology(platform.kube, demo).primary
     script, target = tmp_path / "freeze_schema.py", {"cluster": demo, "schema": "custom runbook"}

@@ -1,7 +1,9 @@
-"""Tests that subclasses and calls of the frame work as they were written for 0.4.0."""
+"""Tests that subclasses and calls of the frame work as they were written for 0.4.0 and for 0.5.0."""
 
 import ast
+import contextlib
 import inspect
+import sys
 import textwrap
 from contextlib import nullcontext
 from dataclasses import dataclass
@@ -16,6 +18,7 @@ from steps.core.runbook import Declaration
 from steps.orchestration.frame.change import Change, Plan
 from steps.orchestration.frame.measured import MeasuredChange
 from steps.runbooks.load_sample_data import step as sample
+from steps.runbooks.migrate_in import step as migrate_in
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
@@ -107,6 +110,79 @@ def test_built_in_runbook_keeps_its_attributes_and_calls(monkeypatch):
         assert change.topology is topology and change.outputs("") == sample.DataSet(500, seed)
 
 
+class Current(Change[Options, str, str]):
+    declaration = Declaration(name="current")
+
+    def plan(self):
+        return Plan(found="shop")
+
+    def apply(self, found):
+        self.applied = found
+
+    def verify(self, _found):
+        assert self.applied == _found
+
+    def outputs(self, summary, schema=None):
+        return schema
+
+
+def test_found_reaches_a_parameter_of_any_name():
+    assert Current(Options(namespace="n", cluster="c")).run() == "shop"
+    assert Current.apply.__code__.co_filename == Current.verify.__code__.co_filename == __file__
+
+
+def test_mixin_and_subclasses_of_both_releases_work_together(old):
+    class Thorough:
+        def apply(self):
+            super().apply()
+            self.verify(True)
+
+    class Mixed(Thorough, old):
+        conclude = staticmethod(lambda: None)
+
+    class Newer(Mixed):
+        def apply(self, found):
+            super().apply(found)
+
+    for runbook in (Mixed, Newer):
+        assert runbook(Options(namespace="n", cluster="c")).run()[3:] == ["apply", "verify True", "verify False"]
+
+
+def test_released_classes_keep_their_relations():
+    for cls in (migrate_in.Follow, migrate_in._Follow):
+        change = object.__new__(cls)
+        assert all(isinstance(change, each) for each in (Change, migrate_in.MoveChange, migrate_in.Follow))
+        assert not isinstance(change, migrate_in.Pause | type("Custom", (migrate_in.Follow,), {}))
+
+
+def test_built_in_run_enters_no_compatibility_code(monkeypatch):
+    found = sample._Found(wanted=None, topology=None)
+    monkeypatch.setattr(sample._SampleLoad, "plan", lambda _: Plan(found=found, waits_for_move=False))
+    monkeypatch.setattr(sample._SampleLoad, "credentials", None, raising=False)
+    monkeypatch.setattr(sample, "fill", lambda *_, **__: "loaded")
+    entered = set()
+    sys.setprofile(lambda frame, *_: entered.add(frame.f_globals.get("__name__", "")))
+    try:
+        assert sample.load_sample_data.call(namespace="n", cluster="c") == "loaded"
+    finally:
+        sys.setprofile(None)
+    assert Change.__module__ in entered
+    assert not [module for module in entered if module.startswith("steps.compat")]
+
+
+def built_in_runbooks():
+    """Return the classes that the steps use. A released name is not among its module's own variables."""
+    list(map(find_step, COMMANDS))
+    runbooks = [each for each in subclasses(Change) if each.__module__.startswith("steps.runbooks.")]
+    return [each for each in runbooks if each.__name__ in vars(sys.modules[each.__module__])]
+
+
+def test_no_method_of_a_built_in_runbook_is_replaced():
+    for cls in (Change, MeasuredChange, *built_in_runbooks()):
+        files = {each.__code__.co_filename for each in vars(cls).values() if inspect.isfunction(each)}
+        assert files - {contextlib.__file__} == {inspect.getfile(cls)}
+
+
 def assigned(function):
     nodes = ast.walk(ast.parse(textwrap.dedent(inspect.getsource(function))))
     stores = (node for node in nodes if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store))
@@ -118,8 +194,7 @@ def subclasses(cls):
 
 
 def test_built_in_runbooks_declare_their_attributes_and_set_none_in_plan():
-    list(map(find_step, COMMANDS))
-    runbooks = [each for each in subclasses(Change) if each.__module__.startswith("steps.runbooks.")]
+    runbooks = built_in_runbooks()
     assert len(runbooks) > 20
     for runbook in runbooks:
         initializers = filter(

@@ -121,7 +121,7 @@ def test_change_is_applied_and_a_repetition_has_nothing_to_do(kube, run):
 
 def test_sigterm_is_not_caught_for_a_change_that_does_not_poll_for_it(run, monkeypatch):
     handlers, before = [], signal.getsignal(signal.SIGTERM)
-    monkeypatch.setattr(Paint, "verify", lambda _: handlers.append(signal.getsignal(signal.SIGTERM)))
+    monkeypatch.setattr(Paint, "verify", lambda *_: handlers.append(signal.getsignal(signal.SIGTERM)))
     assert run().exit_code == 0
     assert handlers == [before]
 

@@ -17,7 +17,7 @@ from steps.orchestration.diagnosis.diagnose import diagnose_cluster
 from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.backup.step import back_up
 from steps.runbooks.repair_cluster.step import repair_cluster, repair_preflight
-from steps.runbooks.switch_primary.step import SwitchPrimary
+from steps.runbooks.switch_primary.step import _SwitchPrimary
 from tests.help.backups.binlogs import sql
 from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
 from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
@@ -118,11 +118,11 @@ def test_person_decides_if_no_member_knows_the_status(group, kube):
 @pytest.mark.variation
 @pytest.mark.parametrize("successor", ["retry", "exit handler"])
 def test_interrupted_run_is_finished_from_its_record(group, kube, monkeypatch, successor):
-    def interrupt(_change):
+    def interrupt(_change, _found):
         raise Temporary("The pod is evicted.")
 
     with monkeypatch.context() as patch, pytest.raises(Temporary):
-        patch.setattr(SwitchPrimary, "verify", interrupt)
+        patch.setattr(_SwitchPrimary, "verify", interrupt)
         switch("demo-1")
     forget_status(group[0])
     if successor == "retry":
