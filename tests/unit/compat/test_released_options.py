@@ -9,9 +9,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from steps.compat.options import from_parameters
 from steps.core.declare import TargetOptions
-from steps.moved import MovedModules
+from steps.moved import MovedModules, _with_options
 from tests.help import PROJECT
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
@@ -89,7 +88,7 @@ def test_single_argument_is_the_options_object_whatever_its_class():
     def echo(options: TargetOptions):
         return options
 
-    call = functools.partial(from_parameters, echo, ["namespace", "cluster"])
+    call = _with_options(echo, "echo", (["namespace", "cluster"], "steps.compat.options:from_parameters"))
     own = SimpleNamespace(namespace="mysql", cluster="shop")
     assert call(own) is own
     assert call(options=own) is own
