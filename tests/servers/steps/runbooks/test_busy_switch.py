@@ -8,6 +8,7 @@ import subprocess
 import sys
 from contextlib import contextmanager
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -20,16 +21,20 @@ from steps.cluster.locks._history import HISTORY_ANNOTATION, HistoryStore
 from steps.cluster.restarts.set_primary import move_primary
 from steps.cluster.topology import read_topology
 from steps.core.advice import Risk
-from steps.core.errors import Refused, Temporary, VerdictAborted
+from steps.core.errors import Refused, Temporary, TimedOut, VerdictAborted
 from steps.core.threads import start_daemon
+from steps.drills.faults.drain import fault as drain
+from steps.drills.faults.drain.inventory import DrainOptions
+from steps.drills.faults.fault import FaultContext
+from steps.drills.target import choose_target
 from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.rolling_restart.step import rolling_restart
 from steps.runbooks.scale_cluster.step import scale_cluster
 from steps.runbooks.set_topology.step import set_topology
 from steps.runbooks.switch_primary.step import switch_primary
+from tests.help.cluster.group_cluster import NET, make_pod, run
 from tests.help.cluster.group_cluster import kube as kube
 from tests.help.cluster.group_cluster import place as place
-from tests.help.cluster.group_cluster import run
 from tests.help.cluster.group_kubelet import primary
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.sessions import busy_schema
@@ -267,6 +272,22 @@ def test_mode_switch_does_not_start_while_an_applier_waits_in_ddl(kube, group, o
         set_topology.call(**back, timeout_seconds=2)
     sessions.hold(old, "INSERT INTO orders () VALUES ()")
     assert f"session {report} of app" in one_line(set_topology.call(**back, transaction_seconds=1).summary)
+
+
+@pytest.mark.variation
+def test_drain_does_not_start_before_every_router_has_followed(kube, old, monkeypatch):
+    monkeypatch.setattr(drain, "_ROUTER_SECONDS", 0)
+    topology = read_topology(kube, "demo", credentials=ROOT)
+    node = SimpleNamespace(node="node-2", servers=["demo-2"], member=topology.primary, is_primary=True, router="")
+    fault = drain.DrainNode(node, DrainOptions("drain-1", switchover_first=True))
+    context = FaultContext(kube, "demo", ROOT)
+    make_pod(kube, "demo-router-b", f"{NET}.99", "mysqlrouter", "router", "node-0")
+    try:
+        with pytest.raises(TimedOut, match="demo-router-b"):
+            fault.inject(context, choose_target(context, fault, topology))
+    finally:
+        kube.delete("pods", "demo-router-b", grace_seconds=0)
+    assert primary(kube) != "demo-2" and not kube.get("nodes", "node-2").get("spec", {}).get("unschedulable")
 
 
 @pytest.mark.variation

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.connection import close, query
+from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.restarts import rejoin
@@ -23,6 +24,7 @@ from steps.runbooks.rolling_restart.step import RollingRestartOutputs, rolling_r
 from tests.help.cluster.group_kubelet import Kubelet, primary, started
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import ROOT, Server
+from tests.help.mysql.sessions import busy_schema
 from tests.help.waiting import eventually
 
 RUN = "rolling-1"
@@ -117,6 +119,19 @@ def test_group_elects_a_primary_if_switching_to_a_newer_member_is_refused(kubele
     events = run(kubelet, RestartOptions(Method.SERVER, original_identities=upgraded))
     assert [each.kind for each in events] == ["switching", "restarting", "restarted"]
     assert events[-1].pod == old != primary(kubelet.kube)
+
+
+@pytest.mark.variation
+def test_restart_takes_the_rules_for_sessions_from_its_lock(kubelet):
+    old = primary(kubelet.kube)
+    others = dict.fromkeys(set(kubelet.servers) - {old}, "an earlier identity")
+    state = SwitchRules(transaction_seconds=None).lock_state()
+    cluster_lock.acquire(kubelet.kube, "demo", cluster_lock.ClusterLock(RUN, NAME, cluster_lock.now(), state))
+    with busy_schema(kubelet.servers[old]) as sessions:
+        idle = sessions.hold(kubelet.servers[old], "LOCK TABLES stock READ")
+        with pytest.raises(Refused, match=f"session {idle.connection_id} of app"):
+            run(kubelet, RestartOptions(Method.SERVER, member_seconds=2, original_identities=others))
+        assert idle.is_connected()
 
 
 @pytest.mark.soak  # Marked as a soak test because test_mysql_upgrade.py already covers a server that does not rejoin.
