@@ -39,8 +39,8 @@ _TAIL = """\
 | `fault` | The drill's fault, `drain-node` for `node-drain-drill`, or `none` for other runbooks. |
 | `phase` | Succeeded, Failed or Error. |
 
-A run emits only the values that it measured. Dry runs and INVALID or ABORTED drills emit no downtime, and a backup of
-selected schemas does not count as a full backup.
+A run emits only the values that it measured. Dry runs and INVALID or ABORTED drills emit no downtime. A backup is
+unfiltered if it has neither `include` nor `exclude`. Help texts and the dashboard call it full, even a differential.
 
 ## Limitations
 
@@ -98,7 +98,7 @@ The alerts take the newest usable backup from the last check, which reads the bu
 | --- | --- |
 | The cluster has no scheduled backups (`tiphys.dev/backups`). | No alert. |
 | The newest backup failed verification. | The one before it counts. |
-| A full backup finishes between two checks. | The alert resolves at once. |
+| An unfiltered backup finishes between two checks. | The alert resolves at once. |
 | The check cannot read the bucket. | The last successful `backup` run counts. |
 | No check reports in the namespace. | The last successful `backup` run counts, with the default limit. |
 """

@@ -124,9 +124,9 @@ _RUN_LABELS = ("runbook", "fault")
 _DOWNTIME = "Longest time without an acknowledged write in the last run that measured it, in seconds."
 _LOST = "Number of acknowledged writes that were lost in the last run that checked for them."
 _FINDINGS = "Number of findings in the last check-cluster run, by severity."
-_STARTED = "Time of the data in the last successful full backup, as a Unix timestamp."
-_BYTES = "Size of the last full backup in the bucket, in bytes."
-_SECONDS = "Duration of the last full backup, in seconds."
+_STARTED = "Time of the data in the last successful unfiltered backup, as a Unix timestamp."
+_BYTES = "Size of the last unfiltered backup in the bucket, in bytes. That of a differential excludes its base."
+_SECONDS = "Duration of the last unfiltered backup, in seconds."
 
 _IS_UNFILTERED = "workflow.parameters.include == '' && workflow.parameters.exclude == ''"
 _DATA_AGE = output("data-age-seconds")

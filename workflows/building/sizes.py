@@ -1,4 +1,4 @@
-"""Resource requests and limits of the Tiphys containers. The measurements are in docs/install.md.
+"""Resource requests and limits of the Tiphys containers. docs/install.md#resources lists them for users.
 
 Each memory request is the measured peak plus 32 MiB for Argo's executor, which runs in the step's container.
 
