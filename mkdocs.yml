@@ -73,6 +73,8 @@ nav:
       - undo-transaction.md
       - recover-table.md
       - restore.md
+      - replace-tables.md
+      - restore-reference.md
       - physical-restore.md
       - import.md
       - migrate-in.md
@@ -85,7 +87,14 @@ nav:
       - join-guard.md
       - safety.md
       - operations.md
+      - deploy.md
+      - switch-primary.md
       - busy-switch.md
+      - rolling-restart.md
+      - rebuild-member.md
+      - set-config.md
+      - multi-primary.md
+      - upgrade-mysql.md
       - gitops.md
       - resources.md
       - storage.md

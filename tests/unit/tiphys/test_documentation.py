@@ -245,12 +245,17 @@ def test_architecture_example_is_taken_from_the_source() -> None:
     assert blocks and [line for line in lines if line not in source and "..." not in line] == []
 
 
-def test_readme_has_the_required_versions_and_the_current_image_tag() -> None:
-    readme = (PROJECT / "README.md").read_text()
+@pytest.mark.parametrize("page", ["README.md", "docs/install.md"])
+def test_install_instructions_have_the_required_versions_and_the_current_image_tag(page: str) -> None:
+    text = (PROJECT / page).read_text()
     oldest = {"Kubernetes": upstream.KUBERNETES_OLDEST, **{part.name: part.oldest for part in upstream.ALL}}
     for name, numbers in oldest.items():
-        assert re.search(rf"{name}[^|]* \| {'.'.join(map(str, numbers))}\+ ", readme), name
-    assert set(re.findall(r"tiphys-step:(\S+)", readme)) == {version("tiphys")}
+        assert re.search(rf"{name}(?:[^|]* \|)? {'.'.join(map(str, numbers))}\+", text), name
+    assert set(re.findall(r"tiphys-step:(\S+)", text)) == {version("tiphys")}
+
+
+def test_heading_named_in_the_install_output_of_earlier_releases_exists() -> None:
+    assert exists("docs/install.md#opt-clusters-in", PROJECT / "README.md")
 
 
 def test_figures_in_the_readme_are_those_of_the_benchmarks() -> None:
