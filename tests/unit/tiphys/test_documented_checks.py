@@ -32,20 +32,18 @@ def check_argument(call: ast.Call) -> ast.expr:
     return keywords.get("check") or call.args[0]
 
 
-def values_of_check(tree: ast.Module) -> Iterator[ast.expr]:
-    """Yield the values that a module gives to a variable, or to a first parameter, with the name `check`."""
-    helpers = set()
-    for node in ast.walk(tree):
+def values_of_check(use: ast.Name, tree: ast.Module) -> Iterator[ast.expr]:
+    """Yield the values of the local variable, or first parameter, `check` in the function that contains `use`."""
+    function = next(node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef) and use in ast.walk(node))
+    for node in ast.walk(function):
         match node:
-            case ast.FunctionDef(args=ast.arguments(args=[ast.arg(arg="check"), *_])):
-                helpers.add(node.name)
+            case ast.arguments(args=[ast.arg(arg="check"), *_]):
+                calls = [call for call in ast.walk(tree) if isinstance(call, ast.Call)]
+                yield from (check_argument(call) for call in calls if ast.unparse(call.func) == function.name)
             case ast.Assign(targets=[ast.Name(id="check")]):
                 yield node.value
             case ast.Assign(targets=[ast.Tuple(elts=[ast.Name(id="check"), *_])], value=ast.Tuple(elts=[first, *_])):
                 yield first
-    for node in ast.walk(tree):
-        if isinstance(node, ast.Call) and ast.unparse(node.func) in helpers:
-            yield check_argument(node)
 
 
 def possible_names(node: ast.expr, tree: ast.Module, module: ModuleType) -> set[str]:
@@ -55,7 +53,7 @@ def possible_names(node: ast.expr, tree: ast.Module, module: ModuleType) -> set[
             return {name}
         case ast.IfExp():
             return possible_names(node.body, tree, module) | possible_names(node.orelse, tree, module)
-        case ast.Name(id="check") if values := list(values_of_check(tree)):
+        case ast.Name(id="check") if values := list(values_of_check(node, tree)):
             return {name for value in values for name in possible_names(value, tree, module)}
         case ast.JoinedStr() if ast.unparse(node) in FORMATTED_NAMES:
             return FORMATTED_NAMES[ast.unparse(node)]
