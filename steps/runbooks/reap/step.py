@@ -98,117 +98,188 @@ def _remove_declined_guards(kube: Kube, clusters: list[Cluster], now: datetime) 
 
 
 def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOutputs:
-    deadline = polling.now() + rollback.PRIMARY_TIMEOUT
-    # List the clusters before the workflows, so that a run that has just locked a cluster is in the workflow list.
+    # All clusters share this deadline, so that several without a primary do not multiply the wait.
+    primary_deadline = polling.now() + rollback.PRIMARY_TIMEOUT
+    found = _take_inventory(kube, share_runs)
+    wait_for_pods(kube, found.stale_runs)
+    errors = ErrorCollector()
+    with errors.collect(what="idle label of schedule-binlogs"):
+        resume_if_needed(kube)
+    reaper = _Reaper(kube, found, errors)
+    reaper.start_due_backups()
+    with errors.collect(what="join guards that were declined"):
+        _remove_declined_guards(kube, found.clusters, found.at)
+    reaper.stop_orphaned_drills()
+    reaper.release_cordons()
+    reaper.remove_policies()
+    reaper.clean_clusters(primary_deadline)
+    reaper.roll_back_journal()
+    reaper.end_overdue_multi_primary()
+    reaper.remove_scratch_clusters()
+    reaper.maintain_moves()
+    remaining_letters = _prune_letters(kube, found.letters, found.runs, errors)
+    # Run slow rollbacks last, so that they do not delay the other cleanups.
+    reaper.roll_back_slow_runs()
+    errors.raise_first()
+    return ReapOutputs(reaper.count, remaining_letters)
+
+
+@dataclass(frozen=True)
+class _Inventory:
+    """The state of a namespace before the cleanup. `stale_locks` is keyed by cluster, and `stale_cordons` by node."""
+
+    at: datetime
+    clusters: list[Cluster]
+    runs: list[Object]
+    phases: dict[str, str]
+    letters: list[dead_letters.DeadLetter]
+    stale_runs: set[str]
+    stale_locks: dict[str, ClusterLock]
+    stale_cordons: dict[str, ClusterLock]
+    stale_policies: list[ClusterLock]
+    stale_entries: list[journal.Entry]
+
+
+def _take_inventory(kube: Kube, share_runs: Callable[[list[Object]], None]) -> _Inventory:
     clusters = kube.clusters()
-    cordons = [(node, _lock_of_node(annotation)) for node, annotation in _visible_cordons(kube)]
+    cordons = {node: _lock_of_node(annotation) for node, annotation in _visible_cordons(kube)}
     entries = journal.entries(kube)
-    policies = [
-        cluster_lock.ClusterLock(run, partition.Partition.name, "", expires=expires)
-        for run, expires in partition.policy_owners(kube)
-    ]
+    owners = partition.policy_owners(kube)
+    policies = [ClusterLock(run, partition.Partition.name, "", expires=expires) for run, expires in owners]
     letters = [dead_letters.read(item) for item in kube.all("configmaps", dead_letters.LABEL)]
+    # List the workflows last. Otherwise, a run that has just started and taken a lock would appear to be deleted.
     runs = kube.all("workflows")
     share_runs(runs)
     phases = {name_of(workflow): phase_of(workflow) for workflow in runs}
     locks = {item.name: lock for item in clusters if (lock := cluster_lock.read_annotation(item)) is not None}
-    all_locks = [*locks.values(), *(entry.lock for entry in entries), *(lock for _, lock in cordons), *policies]
+    all_locks = [*locks.values(), *(entry.lock for entry in entries), *cordons.values(), *policies]
     now = datetime.now(UTC)
     stale = {lock.workflow for lock in all_locks if is_stale(lock, phases, now)}
-    # Run slow rollbacks last, so that they do not delay the other cleanups.
-    slow = {name: lock for name, lock in locks.items() if _is_slow(lock) and lock.workflow in stale}
-    wait_for_pods(kube, stale)
-    count, errors = 0, ErrorCollector()
-    with errors.collect(what="idle label of schedule-binlogs"):
-        resume_if_needed(kube)
-    with errors.collect(what="backup schedules"):
-        for cluster in select_clusters(kube, BACKUPS_LABEL)[0]:
-            with errors.collect(cluster=cluster.name, what="scheduled backup"):
-                start_due_backup(kube, cluster, runs, now)
-    with errors.collect(what="join guards that were declined"):
-        _remove_declined_guards(kube, clusters, now)
-    # Stop drills that are still running after their game day has ended. Each drill rolls back its own changes.
-    for run in stop_drills.orphans(runs):
-        with errors.collect(run=run, what="orphaned drill of a game day"):
-            stop_drills.stop(kube, run)
-            count += 1
-    # Remove stale cordons and NetworkPolicies even if no cluster lock refers to them.
-    # A cordon has no lock if the drill's cluster was deleted, or if the drill cordoned the node after its rollback.
-    for node, annotation in cordons:
-        if annotation.workflow in stale:
-            with errors.collect(node=node, workflow=annotation.workflow):
-                if change := cordon.release(kube, node, annotation.workflow):
-                    log("leftover-removed", node=node, workflow=annotation.workflow, what=change)
-                    count += 1
-    for lock in policies:
-        if lock.workflow in stale:
-            with errors.collect(workflow=lock.workflow, what="policies"):
-                for policy in partition.remove(kube, lock.workflow):
-                    log("leftover-removed", policy=policy, workflow=lock.workflow)
-                    count += 1
-    for cluster in clusters:
-        name = cluster.name
-        lock = locks.get(name)
-        is_locked = lock is not None and lock.workflow in stale
-        with errors.collect(cluster=name):
-            # Read the cluster lock again, in case a concurrent `reap` released it and a new drill acquired it.
-            if (
-                lock is not None
-                and is_locked
-                and name not in slow
-                and cluster_lock.read_annotation(kube.find_cluster(name) or cluster) == lock
-            ):
-                log("leftover-found", cluster=name, workflow=lock.workflow, fault=lock.operation)
-                rollback.roll_back(kube, cluster, lock)
-                count += 1
-            if not scratch_cluster.is_scratch(cluster):  # Skip scratch clusters, because drills never run on them.
-                count += clear_ledger(kube, cluster, max(0.0, deadline - polling.now()) if is_locked else 0.0)
-    # The lock journal also lists scratch clusters that were deleted, which may have left volumes behind.
-    scratch = dict(scratch_cluster.orphans(clusters, phases, OVER))
-    for entry in entries:
-        if entry.lock.operation == scratch_cluster.NAME:
-            if entry.lock.workflow in stale:
-                scratch[entry.cluster] = entry.lock.workflow
-            continue
-        # Roll back any stale entry that is still in the lock journal, for example because its cluster was deleted.
-        if entry.lock.workflow in stale and entry.lock.workflow not in {item.workflow for item in slow.values()}:
-            with errors.collect(cluster=entry.cluster, workflow=entry.lock.workflow, fault=entry.lock.operation):
-                if journal.find(kube, entry.lock.workflow) is not None:
-                    log("leftover-found", cluster=entry.cluster, workflow=entry.lock.workflow, what="journal entry")
-                    rollback.roll_back_entry(kube, entry)
-                    count += 1
-    for cluster, mode in revert.overdue_clusters(clusters, phases, now):
-        name = cluster.name
-        with errors.collect(cluster=name, workflow=mode.workflow, what="multi-primary mode"):
-            # Read the annotation again, in case a user has left multi-primary mode or removed the mode's time limit.
-            current_cluster = kube.find_cluster(name)
-            if current_cluster is not None and multi_primary.read(current_cluster) == mode:
-                log("leftover-found", cluster=name, workflow=mode.workflow, what="multi-primary mode")
-                revert.restore_single_primary(kube, current_cluster, mode)
-                count += 1
-    for name, workflow in scratch.items():
-        with errors.collect(cluster=name, workflow=workflow, what="scratch cluster"):
-            log("leftover-found", cluster=name, workflow=workflow, what="scratch cluster")
-            count += scratch_cluster.remove(kube, name, workflow, seconds=SCRATCH_TIMEOUT)
-            # Remove the workflow's entry from the lock journal only if the entry is for the scratch cluster.
-            # A journal entry that another runbook wrote is still needed to roll that runbook back.
-            if (left := journal.find(kube, workflow)) and left.lock.operation == scratch_cluster.NAME:
-                journal.remove(kube, workflow)
-    for cluster in filter(last_move, clusters):
-        from steps.migration.ending import maintain  # The import is slow, and few runs need it.
+    return _Inventory(
+        at=now,
+        clusters=clusters,
+        runs=runs,
+        phases=phases,
+        letters=letters,
+        stale_runs=stale,
+        stale_locks={name: lock for name, lock in locks.items() if lock.workflow in stale},
+        stale_cordons={node: lock for node, lock in cordons.items() if lock.workflow in stale},
+        stale_policies=[lock for lock in policies if lock.workflow in stale],
+        stale_entries=[entry for entry in entries if entry.lock.workflow in stale],
+    )
 
-        with errors.collect(cluster=cluster.name, what="move"):
-            maintain(kube, cluster.name)
-    remaining_letters = _prune_letters(kube, letters, runs, errors)
-    for name, lock in slow.items():
-        with errors.collect(cluster=name, workflow=lock.workflow, fault=lock.operation):
-            current_cluster = kube.find_cluster(name)
-            if current_cluster is not None and cluster_lock.read_annotation(current_cluster) == lock:
-                log("leftover-found", cluster=name, workflow=lock.workflow, fault=lock.operation)
-                rollback.roll_back(kube, current_cluster, lock)
-                count += 1
-    errors.raise_first()
-    return ReapOutputs(count, remaining_letters)
+
+class _Reaper:
+    """The duties of one `reap` run. `count` is the number of leftovers that they have removed."""
+
+    def __init__(self, kube: Kube, found: _Inventory, errors: ErrorCollector) -> None:
+        self.kube = kube
+        self.found = found
+        self.errors = errors
+        self.slow_locks = {name: lock for name, lock in found.stale_locks.items() if _is_slow(lock)}
+        self.count = 0
+
+    def start_due_backups(self) -> None:
+        with self.errors.collect(what="backup schedules"):
+            for cluster in select_clusters(self.kube, BACKUPS_LABEL)[0]:
+                with self.errors.collect(cluster=cluster.name, what="scheduled backup"):
+                    start_due_backup(self.kube, cluster, self.found.runs, self.found.at)
+
+    def stop_orphaned_drills(self) -> None:
+        """Stop drills that are still running after their game day has ended. Each one rolls back its own changes."""
+        for run in stop_drills.orphans(self.found.runs):
+            with self.errors.collect(run=run, what="orphaned drill of a game day"):
+                stop_drills.stop(self.kube, run)
+                self.count += 1
+
+    def release_cordons(self) -> None:
+        # Rollbacks miss a cordon if the drill's cluster was deleted, or if the drill cordoned the node afterwards.
+        for node, lock in self.found.stale_cordons.items():
+            with self.errors.collect(node=node, workflow=lock.workflow):
+                if change := cordon.release(self.kube, node, lock.workflow):
+                    log("leftover-removed", node=node, workflow=lock.workflow, what=change)
+                    self.count += 1
+
+    def remove_policies(self) -> None:
+        """Remove stale NetworkPolicies, even if no cluster lock refers to them."""
+        for lock in self.found.stale_policies:
+            with self.errors.collect(workflow=lock.workflow, what="policies"):
+                for policy in partition.remove(self.kube, lock.workflow):
+                    log("leftover-removed", policy=policy, workflow=lock.workflow)
+                    self.count += 1
+
+    def clean_clusters(self, primary_deadline: float) -> None:
+        """Roll back each cluster's stale run unless that is slow, and then clear the cluster's write ledger."""
+        for cluster in self.found.clusters:
+            with self.errors.collect(cluster=cluster.name):
+                lock = self.found.stale_locks.get(cluster.name)
+                if lock and cluster.name not in self.slow_locks:
+                    # Read the lock again, in case a concurrent `reap` released it and a new drill acquired it.
+                    current = self.kube.find_cluster(cluster.name) or cluster
+                    if cluster_lock.read_annotation(current) == lock:
+                        self._roll_back(cluster, lock)
+                if not scratch_cluster.is_scratch(cluster):  # Drills never run on scratch clusters.
+                    # Wait for a primary only if the cluster may still be recovering from a stale run.
+                    seconds = max(0.0, primary_deadline - polling.now()) if lock else 0.0
+                    self.count += clear_ledger(self.kube, cluster, seconds)
+
+    def roll_back_journal(self) -> None:
+        """Roll back the stale entries that remain in the lock journal, such as those of deleted clusters."""
+        slow_runs = {lock.workflow for lock in self.slow_locks.values()}
+        for entry in self.found.stale_entries:
+            lock = entry.lock
+            if lock.operation == scratch_cluster.NAME or lock.workflow in slow_runs:
+                continue  # `remove_scratch_clusters` and `roll_back_slow_runs` handle these.
+            with self.errors.collect(cluster=entry.cluster, workflow=lock.workflow, fault=lock.operation):
+                # The entry is gone if `clean_clusters` has rolled the run back.
+                if journal.find(self.kube, lock.workflow) is not None:
+                    log("leftover-found", cluster=entry.cluster, workflow=lock.workflow, what="journal entry")
+                    rollback.roll_back_entry(self.kube, entry)
+                    self.count += 1
+
+    def end_overdue_multi_primary(self) -> None:
+        for cluster, mode in revert.overdue_clusters(self.found.clusters, self.found.phases, self.found.at):
+            with self.errors.collect(cluster=cluster.name, workflow=mode.workflow, what="multi-primary mode"):
+                # Read the annotation again, in case a user has left multi-primary mode or removed its time limit.
+                current = self.kube.find_cluster(cluster.name)
+                if current is not None and multi_primary.read(current) == mode:
+                    log("leftover-found", cluster=cluster.name, workflow=mode.workflow, what="multi-primary mode")
+                    revert.restore_single_primary(self.kube, current, mode)
+                    self.count += 1
+
+    def remove_scratch_clusters(self) -> None:
+        owners = dict(scratch_cluster.orphans(self.found.clusters, self.found.phases, OVER))
+        # The lock journal also lists scratch clusters that were deleted, which may have left volumes behind.
+        for entry in self.found.stale_entries:
+            if entry.lock.operation == scratch_cluster.NAME:
+                owners[entry.cluster] = entry.lock.workflow
+        for name, workflow in owners.items():
+            with self.errors.collect(cluster=name, workflow=workflow, what="scratch cluster"):
+                log("leftover-found", cluster=name, workflow=workflow, what="scratch cluster")
+                self.count += scratch_cluster.remove(self.kube, name, workflow, seconds=SCRATCH_TIMEOUT)
+                # A journal entry for any other operation is still needed to roll that operation back.
+                if (left := journal.find(self.kube, workflow)) and left.lock.operation == scratch_cluster.NAME:
+                    journal.remove(self.kube, workflow)
+
+    def maintain_moves(self) -> None:
+        for cluster in filter(last_move, self.found.clusters):
+            from steps.migration.ending import maintain  # The import is slow, and few runs need it.
+
+            with self.errors.collect(cluster=cluster.name, what="move"):
+                maintain(self.kube, cluster.name)
+
+    def roll_back_slow_runs(self) -> None:
+        for name, lock in self.slow_locks.items():
+            with self.errors.collect(cluster=name, workflow=lock.workflow, fault=lock.operation):
+                # The lock may have been released during the other cleanups.
+                current = self.kube.find_cluster(name)
+                if current is not None and cluster_lock.read_annotation(current) == lock:
+                    self._roll_back(current, lock)
+
+    def _roll_back(self, cluster: Cluster, lock: ClusterLock) -> None:
+        log("leftover-found", cluster=cluster.name, workflow=lock.workflow, fault=lock.operation)
+        rollback.roll_back(self.kube, cluster, lock)
+        self.count += 1
 
 
 def _prune_letters(
