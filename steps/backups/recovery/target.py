@@ -16,7 +16,7 @@ from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.binlogs.replay.plan import NotArchivedYet, RecoveryPlan, RecoveryTarget, plan_recovery
 from steps.backups.binlogs.values import parse_gtid, parse_gtids, parse_moment
 from steps.backups.catalog.foreign_dumps import is_foreign
-from steps.backups.catalog.listing import Backup, find_backup, read_catalog
+from steps.backups.catalog.listing import Backup, Catalog, find_backup, read_catalog
 from steps.backups.catalog.missing_files import from_first_intact, has_all_files
 from steps.backups.encryption import Keyring
 from steps.backups.recovery.last_reachable import last_reachable_advice
@@ -24,6 +24,7 @@ from steps.backups.recovery.partial_backups import log_choice
 from steps.backups.recovery.source_cluster import check_not_forked, find_source, warn_if_stale
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
+from steps.cluster.resource import Cluster
 from steps.core.declare import TargetOptions, option, option_field
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
@@ -120,66 +121,117 @@ def find_plan(
         StepError: The backup does not exist, or the binlog archive does not cover the range from the backup to the
             target.
     """
+    catalog = _usable_catalog(bucket, backup, physical)
+    backups = _requested_backups(bucket, catalog, backup, cluster, namespace)
+    source = find_source(kube, backups[0])
+    search = _start_search(bucket, catalog, backups, source, into, may_choose=backup == "latest")
+    try:
+        plan = search.plan_from_intact_backup(target)
+    except (DamagedArchive, NotArchivedYet, NothingToReplay) as error:
+        # An earlier target is a substitute only for a restore that asked for as much as possible.
+        wants_everything = target.is_latest and not target.skip
+        if not (into and wants_everything):
+            raise
+        advice = search.advise_earlier_target(kube, {"cluster": into, **(parameters or {})})
+        raise type(error)(f"{error} {advice}") from error
+    if target.is_latest:
+        extent = plan.archive.extent()
+        # A recreated cluster is not expected to continue the archive of its predecessor.
+        if kube and source and not search.recreated:
+            check_not_forked(kube, source, extent, search.backups)
+        warn_if_stale(extent)
+    log("recovery-planned", backup=plan.backup.name, transactions=len(plan.gtids), gtids=str(plan.gtids))
+    log_choice(plan.backup, catalog.of(backups[0].cluster, backups[0].namespace))
+    return plan
+
+
+def _usable_catalog(bucket: Bucket, backup: str, physical: Collection[str]) -> Catalog:
     catalog = read_catalog(bucket, leftovers=False)
     if backup in catalog.unreadable:
         raise StepError(f"Backup {backup} cannot be read: {catalog.unreadable[backup]}")
     for name, reason in catalog.unreadable.items():
         log("backup-unreadable", backup=name, why=reason)
-    catalog = replace(catalog, backups=[item for item in catalog.backups if not item.physical or item.name in physical])
-    named = [item for item in catalog.backups if item.name == backup]
-    if not (backups := catalog.latest(cluster, namespace, physical=True) if backup == "latest" else named):
-        if not is_foreign(backup):
-            # Call `find_backup` only for its error, which lists the existing backups.
-            find_backup(bucket, backup, cluster, namespace)
-        raise BadParameters(
-            f"{backup} is not a Tiphys backup, so it has no binlog archive. Use backup=latest or the name of a "
-            "Tiphys backup."
-        )
-    cluster, namespace, source = backups[0].cluster, backups[0].namespace, find_source(kube, backups[0])
-    created = source.created_at if source else None
-    recreated = created if into == cluster else None
-    backups, foreign = recovery_sources(bucket, catalog, backups, backup == "latest", recreated)
-    ignored = None
-    if created and into == cluster and (earlier := [item for item in backups if item.begin < created]):
-        # The target cluster was deleted and recreated under the same name.
-        # Use only the backups and binlogs from before the cluster was recreated.
-        backups, ignored, created = earlier, created, None
+    return replace(catalog, backups=[item for item in catalog.backups if not item.physical or item.name in physical])
+
+
+def _requested_backups(bucket: Bucket, catalog: Catalog, backup: str, cluster: str, namespace: str) -> list[Backup]:
+    """Return the named backup, which can be another cluster's, or those that ``latest`` may choose from."""
     if backup == "latest":
+        backups = catalog.latest(cluster, namespace, physical=True)
+    else:
+        backups = [item for item in catalog.backups if item.name == backup]
+    if backups:
+        return backups
+    if not is_foreign(backup):
+        # Call `find_backup` only for its error, which lists the existing backups.
+        find_backup(bucket, backup, cluster, namespace)
+    raise BadParameters(
+        f"{backup} is not a Tiphys backup, so it has no binlog archive. Use backup=latest or the name of a "
+        "Tiphys backup."
+    )
+
+
+def _start_search(
+    bucket: Bucket, catalog: Catalog, backups: list[Backup], source: Cluster | None, into: str, *, may_choose: bool
+) -> _Search:
+    """Select the backups and binlog histories to search, because several clusters can have had the same name."""
+    created = source.created_at if source else None
+    destination_created = created if into == backups[0].cluster else None
+    backups, foreign_histories = recovery_sources(bucket, catalog, backups, may_choose, destination_created)
+    recreated = None
+    if destination_created and (earlier := [item for item in backups if item.begin < destination_created]):
+        # The destination was deleted and recreated under the same name, so the data to recover is its predecessor's.
+        backups = earlier
+        recreated = destination_created
+        created = None
+    if may_choose:
         backups = from_first_intact(bucket, backups)
-    keyring = Keyring.read(os.environ)
+    return _Search(bucket, Keyring.read(os.environ), backups, may_choose, foreign_histories, created, recreated)
 
-    def read_archives() -> list[Archive]:
-        archives = lenient_archives_of(bucket, namespace, cluster)
-        archives = [item for item in archives if not item.history.is_of_cluster(ignored)]
-        return [item for item in archives if item.history.name not in foreign]
 
-    def plan_when_archived(candidates: list[Backup]) -> RecoveryPlan:
+@dataclass
+class _Search:
+    """The search for a backup and a binlog history that together reach a recovery target.
+
+    Attributes:
+        backups: The remaining candidates, newest first. All have the same cluster name and namespace.
+        may_choose: Whether the user asked for `backup=latest`.
+        created: Creation time of the cluster whose data is recovered, if it still exists.
+        recreated: Creation time of the destination, if it has replaced that cluster. Its own binlogs are ignored.
+    """
+
+    bucket: Bucket
+    keyring: Keyring
+    backups: list[Backup]
+    may_choose: bool
+    foreign_histories: set[str]
+    created: datetime | None
+    recreated: datetime | None
+
+    def plan_from_intact_backup(self, target: RecoveryTarget) -> RecoveryPlan:
+        plan = self._plan_when_archived(target)
+        # The first candidate was either named by the user or checked by `_start_search`.
+        while plan.backup != self.backups[0] and not has_all_files(self.bucket, plan.backup.name):
+            self.backups = [item for item in self.backups if item != plan.backup]
+            plan = self._plan_when_archived(target)
+        return plan
+
+    def advise_earlier_target(self, kube: Kube | None, given: dict[str, str]) -> str:
+        namespace = (kube or self.backups[0]).namespace
+        return last_reachable_advice(self.bucket, self.backups, self._read_archives(), self.keyring, given, namespace)
+
+    def _plan_when_archived(self, target: RecoveryTarget) -> RecoveryPlan:
         for _ in poll(ARCHIVER_SECONDS, interval=1):
-            archives = read_archives()
-            if backup == "latest":
-                check_unambiguous(archives, candidates, target.named)
+            archives = self._read_archives()
+            if self.may_choose:
+                check_unambiguous(archives, self.backups, target.named)
             try:
-                return plan_recovery(bucket, candidates, target, keyring, archives, created)
+                return plan_recovery(self.bucket, self.backups, target, self.keyring, archives, self.created)
             except NotArchivedYet as error:
                 not_archived = error
         raise not_archived
 
-    try:
-        plan = plan_when_archived(backups)
-        while plan.backup != backups[0] and not has_all_files(bucket, plan.backup.name):
-            backups = [item for item in backups if item != plan.backup]
-            plan = plan_when_archived(backups)
-    except (DamagedArchive, NotArchivedYet, NothingToReplay) as error:
-        if not (into and target.is_latest) or target.skip:
-            raise
-        given = {"cluster": into, **(parameters or {})}
-        advice = last_reachable_advice(bucket, backups, read_archives(), keyring, given, (kube or backups[0]).namespace)
-        raise type(error)(f"{error} {advice}") from error
-    if target.is_latest:
-        extent = plan.archive.extent()
-        if kube and source and not ignored:
-            check_not_forked(kube, source, extent, backups)
-        warn_if_stale(extent)
-    log("recovery-planned", backup=plan.backup.name, transactions=len(plan.gtids), gtids=str(plan.gtids))
-    log_choice(plan.backup, catalog.of(cluster, namespace))
-    return plan
+    def _read_archives(self) -> list[Archive]:
+        archives = lenient_archives_of(self.bucket, self.backups[0].namespace, self.backups[0].cluster)
+        archives = [item for item in archives if not item.history.is_of_cluster(self.recreated)]
+        return [item for item in archives if item.history.name not in self.foreign_histories]
