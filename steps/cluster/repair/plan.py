@@ -243,59 +243,87 @@ def _restart_group(survey: Survey, request: Request) -> Plan:
     situation = "the group has lost its quorum" if any(each.peers for each in servers.values()) else "the group is down"
     may_clear = any(pod.changing for name, pod in survey.pods.items() if name not in servers or pod.terminating)
     source, refusals = _choose_source(survey, request)
-    if not source:
-        # The loss from diverged servers is known only after a comparison with the server that `from` names.
-        choices = () if request.winner or survey.diverged else _choices(survey, request)
-        refusals += dict.fromkeys(reason for _, plan in choices for reason in plan.refusals)
-        return Plan(situation=situation, refusals=tuple(refusals), may_clear=may_clear, choices=choices)
-    status = servers[source]
-    refusals += [*_cluster_set_refusals(survey, source), *_required_refusals(survey, request, source)]
-    unknown = []
-    is_sole = status.uuid == request.sole_member
-    if not is_sole:
-        refusals += _fencing_refusals(survey, request, source)
-        unknown = _unreachable_losses(survey, source)
-    if unknown and not request.accept_unreachable:
-        refusals.append(f"{', and '.join(unknown)}: bring the data back, or set accept=unreachable to go on without it")
+    if source:
+        return _restart_from(survey, request, source, situation, may_clear)
+    # The loss from diverged servers is known only after a comparison with the server that `from` names.
+    choices = () if request.winner or survey.diverged else _choices(survey, request)
+    refusals += dict.fromkeys(reason for _, plan in choices for reason in plan.refusals)
+    return Plan(situation=situation, refusals=tuple(refusals), may_clear=may_clear, choices=choices)
 
-    can_force = request.may_force and status.state == "ONLINE"
-    partition = [pod for pod, each in servers.items() if can_force and each.uuid in status.peers and each.peers]
-    # Members outside the partition could still form a majority of the old view, so they are stopped first.
-    stops = [_stop(pod) for pod, each in servers.items() if pod not in partition and each.state != "OFFLINE"]
-    single_primary = status.single_primary or not (partition or survey.multi_primary)
-    if partition:
-        addresses = tuple(servers[pod].local_address for pod in partition)
-        start = [Action(Kind.FORCE, source, f"force a quorum of {join_names(partition)}", addresses)]
-    else:
-        start = [*_mode_changes(survey, source, single_primary), _bootstrap(source)]
+
+def _restart_from(survey: Survey, request: Request, source: str, situation: str, may_clear: bool) -> Plan:
+    """Plan a group that keeps the transactions of `source`."""
+    status = survey.servers[source]
+    partition = _partition_to_force(survey, request, source)
     outside = [pod for pod in survey.pods if pod != source and pod not in partition]
+    # A forced quorum keeps the running group's mode. A bootstrap keeps multi-primary mode only if it is intended.
+    single_primary = status.single_primary or not (partition or survey.multi_primary)
     rejoins, outsiders = _rejoins(survey, source, outside, single_primary, will_stop=True)
-    known = _known_losses(survey, source, outside)
+    # If the source was the whole group, no absent server can be in that group or have more of its transactions.
+    is_sole = status.uuid == request.sole_member
+    possible_losses = [] if is_sole else _unreachable_losses(survey, source)
+    losses = (*possible_losses, *_known_losses(survey, source, outside))
     waits = _waits(survey)
     # The operator forces a quorum without comparing transactions, so it must not get the chance to lose any.
-    has_other_partition = any(each.peers for pod, each in servers.items() if pod not in partition)
-    is_simple = not (unknown or known or is_sole or has_other_partition)
-    if request.may_wait and is_simple and _operator_can_finish(survey):
-        text = f"wait up to {OPERATOR_SECONDS} s for the operator, which restarts the group if every server responds"
-        waits.append(Action(Kind.WAIT, "", text))
+    if request.may_wait and not (losses or is_sole):
+        waits += _operator_waits(survey, partition)
     return Plan(
         situation=situation,
         source=source,
         actions=(
             *waits,
             *_resets(survey),
-            *stops,
+            *_stops_outside(survey, partition),
             *_exclusions(survey, source, outside),
-            *start,
+            *_group_start(survey, source, partition, single_primary),
             *rejoins,
             *_releases(survey, RELEASE_SECONDS),
         ),
         outsiders=outsiders,
-        losses=(*unknown, *known),
-        refusals=tuple(refusals),
+        losses=losses,
+        refusals=tuple(_restart_refusals(survey, request, source, possible_losses)),
         may_clear=may_clear,
         spreads=tuple(_describe_errant(survey, [source], GtidSet())),
     )
+
+
+def _restart_refusals(survey: Survey, request: Request, source: str, possible_losses: list[str]) -> list[str]:
+    refusals = [*_cluster_set_refusals(survey, source), *_required_refusals(survey, request, source)]
+    if survey.servers[source].uuid != request.sole_member:
+        refusals += _fencing_refusals(survey, request, source)
+    if possible_losses and not request.accept_unreachable:
+        losses = ", and ".join(possible_losses)
+        refusals.append(f"{losses}: bring the data back, or set accept=unreachable to go on without it")
+    return refusals
+
+
+def _partition_to_force(survey: Survey, request: Request, source: str) -> list[str]:
+    """Return the source and the members in contact with it, or an empty list if the group must be bootstrapped."""
+    status = survey.servers[source]
+    if not request.may_force or status.state != "ONLINE":
+        return []
+    return [pod for pod, each in survey.servers.items() if each.uuid in status.peers and each.peers]
+
+
+def _operator_waits(survey: Survey, partition: list[str]) -> list[Action]:
+    # If there is a second partition, the operator could force a quorum of the wrong one.
+    has_other_partition = any(each.peers for pod, each in survey.servers.items() if pod not in partition)
+    if has_other_partition or not _operator_can_finish(survey):
+        return []
+    text = f"wait up to {OPERATOR_SECONDS} s for the operator, which restarts the group if every server responds"
+    return [Action(Kind.WAIT, "", text)]
+
+
+def _stops_outside(survey: Survey, partition: list[str]) -> list[Action]:
+    # Members outside the partition could still form a majority of the old view, so they are stopped first.
+    return [_stop(pod) for pod, each in survey.servers.items() if pod not in partition and each.state != "OFFLINE"]
+
+
+def _group_start(survey: Survey, source: str, partition: list[str], single_primary: bool) -> list[Action]:
+    if not partition:
+        return [*_mode_changes(survey, source, single_primary), _bootstrap(source)]
+    addresses = tuple(survey.servers[pod].local_address for pod in partition)
+    return [Action(Kind.FORCE, source, f"force a quorum of {join_names(partition)}", addresses)]
 
 
 def _choices(survey: Survey, request: Request) -> tuple[tuple[Request, Plan], ...]:
