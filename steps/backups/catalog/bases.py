@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
+from steps.backups.catalog._model import Backup, Catalog
 from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.catalog.verifications import FAIL, PASS
 from steps.backups.dump_format.layout import backup_prefix
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import CONCURRENCY
 from steps.core.threads import map_in_threads
-
-if TYPE_CHECKING:
-    from steps.backups.catalog.listing import Backup, Catalog
 
 
 def with_base_problems(bucket: Bucket, backups: list[Backup]) -> list[Backup]:
@@ -58,5 +56,9 @@ def dependents_of(catalog: Catalog, base: Backup) -> list[str]:
     readable = [each.name for each in catalog.backups if each.base and each.base.name == base.name]
     # Names sort by time, and a differential always uses the newest base of its owner.
     bases = (each for each in catalog.of(base.cluster, base.namespace) if each.is_base and each.owner == base.owner)
-    next_base = min((each.name for each in bases if each.name > base.name), default=f"{base.cluster}-99999999")
-    return [*readable, *(name for name in catalog.unreadable if base.name < name < next_base)]
+    later_bases = [each.name for each in bases if each.name > base.name]
+    unreadable = [name for name in catalog.unreadable if name > base.name]
+    if later_bases:
+        return readable + [name for name in unreadable if name < min(later_bases)]
+    # Only its name shows the cluster of an unreadable backup. The match is loose, so that a renamed folder counts too.
+    return readable + [name for name in unreadable if re.match(rf"{re.escape(base.cluster)}-\d", name)]

@@ -24,7 +24,6 @@ from steps.cluster.locks.record import ClusterLock
 from steps.cluster.options import RunOptions
 from steps.core.declare import step
 from steps.core.log import log
-from steps.runbooks.recover_table import cleanup
 from steps.runbooks.recover_table._interruptions import drop_unfinished, had_local_dump
 from steps.runbooks.recover_table.transfer import TemporaryDump
 
@@ -98,4 +97,4 @@ def settle(live: Target, dump: TemporaryDump, find_scratch: Callable[[], Target]
 
 
 def remove_recovery(kube: Kube, cluster: str, lock: ClusterLock) -> None:
-    cleanup.clean_up(kube, cluster, lock.workflow, seconds=cleanup.REAP_SECONDS)
+    clean_up(kube, cluster, lock.workflow, seconds=REAP_SECONDS)
