@@ -1,4 +1,4 @@
-"""Records the public names and signatures of a release.
+"""Records the public names and signatures of a release. Private modules and packages are left out.
 
 In the root of the release's checkout, run `python -m tests.help.record_api > tests/data/api/VERSION.txt`.
 
@@ -61,11 +61,22 @@ def line(place, names, values):
     return " ".join([place, *(entry(name, values.get(name)) for name in dict.fromkeys(names) if name[0] != "_")])
 
 
+def is_private(module):
+    # Adapters are reached only through `moved.txt`. A `__main__` module is public, because `python -m` runs it.
+    parts = module.removesuffix(".__main__").split(".")
+    return any(part.startswith("_") or part == "compat" for part in parts)
+
+
+def public_modules(root):
+    """Yield the name and path of each public module and package in a checkout."""
+    for path in sorted(path for package in PACKAGES for path in (root / package).rglob("*.py")):
+        name = ".".join(path.relative_to(root).with_suffix("").parts).removesuffix(".__init__")
+        if not is_private(name):
+            yield name, path
+
+
 def lines():
-    for path in sorted(path for package in PACKAGES for path in Path(package).rglob("*.py")):
-        name = ".".join(path.with_suffix("").parts).removesuffix(".__init__")
-        if "compat" in path.parts:
-            continue
+    for name, path in public_modules(Path()):
         module, tree = importlib.import_module(name), ast.parse(path.read_text())
         yield line(name, defined_names(tree.body), vars(module))
         for node in tree.body:
