@@ -77,7 +77,7 @@ class Session:
         """Close the connection, ignoring any errors."""
         try:
             self._connection.shutdown()
-        except Exception:  # noqa: BLE001 - the connection is unusable either way
+        except Exception:
             return
 
     def __enter__(self) -> Session:

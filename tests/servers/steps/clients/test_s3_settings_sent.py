@@ -124,7 +124,7 @@ def serving_fixed(path: str, content: bytes, kind: str) -> Iterator[tuple[str, l
             self.end_headers()
             self.wfile.write(content)
 
-        do_POST = do_GET  # noqa: N815
+        do_POST = do_GET
 
     with serving(Handler) as port:
         yield f"http://127.0.0.1:{port}{path}", received
