@@ -96,7 +96,7 @@ def _known(record: Path | None, seed: int) -> list[Round]:
     help="File that records finished rounds, so that the benchmark can resume.",
 )
 @click.option("--dumps", type=click.Path(path_type=Path), default="/tmp/tiphys-chaos", show_default=True)
-def main(
+def main(  # noqa: C901
     home: Path,
     cluster: str,
     kills: int,

@@ -167,7 +167,7 @@ def copy_orders(source: Server, name: str) -> None:
     type=click.Path(exists=True, file_okay=False, path_type=Path),
     help="Source folder of an earlier release, whose physical backup is also measured.",
 )
-def main(
+def main(  # noqa: C901
     megabytes: int, copies: int, tables: int, physical_only: bool, backup_only: bool, baseline: Path | None
 ) -> None:
     """Measure the backup and restore of a dump and of a physical backup, and also a native clone."""

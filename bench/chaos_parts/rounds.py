@@ -146,7 +146,7 @@ class Bench:
             result.failures.append(f"see {where}")
         return result
 
-    def _disturb(self, result: Round, began: float, rng: random.Random) -> str:
+    def _disturb(self, result: Round, began: float, rng: random.Random) -> str:  # noqa: C901
         """Disrupt the run, and return a description of the step that was running at the time."""
         platform, kind, run = self._platform, result.kind, result.run
         if kind == "away":

@@ -67,7 +67,7 @@ def kill_switch_message(drills: str | None) -> str:
     return f"drills are disabled by the kill switch (ConfigMap {SETTINGS}, drills: {drills!r}{explanation})"
 
 
-def refusals(facts: DrillFacts, fault: Fault) -> list[str]:
+def refusals(facts: DrillFacts, fault: Fault) -> list[str]:  # noqa: C901
     """Return all reasons not to inject `fault`, each with a remedy. An empty list means that the drill is safe."""
     cluster, topology = facts.cluster, facts.topology
     reasons = facts.cluster_set.replica_refusals(cluster, "the test clients cannot write: drill the primary cluster")

@@ -97,7 +97,7 @@ class _User(NamedTuple):
     has_two_passwords: bool
 
 
-def choose_accounts(source: Connection, target: Connection, move: Move) -> Accounts:
+def choose_accounts(source: Connection, target: Connection, move: Move) -> Accounts:  # noqa: C901
     """Decide what happens to each account of the source, without changing anything."""
     users = _read_users(source)
     created_by_move = pairs(move.accounts)

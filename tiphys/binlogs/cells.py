@@ -153,7 +153,7 @@ def binary_string(stored: bytes, field: Field) -> bytes:
     return stored[field.prefix :].ljust(field.max_bytes if field.code == types.CHAR else 0, b"\0")
 
 
-def _decode(data: bytes, field: Field) -> Value:
+def _decode(data: bytes, field: Field) -> Value:  # noqa: C901
     code, metadata = field.code, field.metadata
     if code in types.INTEGERS:
         return int.from_bytes(data, "little", signed=not field.unsigned)

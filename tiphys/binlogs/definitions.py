@@ -92,7 +92,7 @@ class Definitions:
             return []
         return [(item, gtids_of(item)) for item in backups if belongs_to(replace(item, include=()), archive.history)]
 
-    def _earlier(self, name: Name, place: Place) -> _Known | None:
+    def _earlier(self, name: Name, place: Place) -> _Known | None:  # noqa: C901
         """Return a table's definition at `place`, or None if the table did not exist then.
 
         Search backwards for a backup or a CREATE TABLE statement, then apply the later DDL to that definition.

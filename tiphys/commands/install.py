@@ -95,7 +95,7 @@ WAITED_FOR = ("workflows-controller", "events-controller", "event-bus-version")
     "--timeout", type=click.FloatRange(min=0), default=300, show_default=True, help="Maximum time to wait, in seconds."
 )
 @installation_options
-def install(
+def install(  # noqa: C901
     kube: Kube,
     dry_run: bool,
     diff: bool,

@@ -27,7 +27,7 @@ CLEAR = "\r\033[K"
 )
 @click.option("--only-node-permissions", is_flag=True, help="Revoke the node permissions, and remove nothing else.")
 @installation_options
-def uninstall(
+def uninstall(  # noqa: C901
     kube: Kube,
     dry_run: bool,
     yes: bool,

@@ -29,7 +29,7 @@ _INSTALL_COMMAND = (
 )
 
 
-def check(kube: Kube, s3: S3 | None) -> Finding:
+def check(kube: Kube, s3: S3 | None) -> Finding:  # noqa: C901
     """Check the bucket with the settings in `s3`, or with the cluster's S3 Secret if `s3` is None."""
     if s3 and s3.endpoint == gateway.endpoint(kube.namespace):  # The install has yet to start the gateway.
         return Finding("s3", WARNING, _VOLUME)

@@ -157,7 +157,7 @@ def overlays() -> list[str]:
     return sorted(path.parent.name for path in (folder() / "overlays").glob(f"*/{kustomize.KUSTOMIZATION}"))
 
 
-def load(options: InstallOptions, namespace: str) -> Pack:
+def load(options: InstallOptions, namespace: str) -> Pack:  # noqa: C901
     """Build the objects for an installation in `namespace`.
 
     Raises:

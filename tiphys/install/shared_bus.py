@@ -110,7 +110,7 @@ def _move(manifest: Object, namespace: str, events_namespace: str) -> Object:
     return manifest
 
 
-def _references(manifest: Object) -> Iterator[tuple[Any, str | int]]:
+def _references(manifest: Object) -> Iterator[tuple[Any, str | int]]:  # noqa: C901
     """Yield a manifest's references to objects that are renamed for the shared event bus.
 
     Each reference is a (dict, key) or (list, index) pair, so that the caller can replace the name.

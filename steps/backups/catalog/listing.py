@@ -277,7 +277,7 @@ def _read_unfinished(bucket: Bucket, name: str, uploads: tuple[OpenUpload, ...])
     return UnfinishedBackup(name, newest, size, keys, uploads, ours, namespace, owner=owner)
 
 
-def find_backup(
+def find_backup(  # noqa: C901
     bucket: Bucket, backup: str, cluster: str, namespace: str, *, physical: bool = False, intact: bool = False
 ) -> S3Source:
     """Return the source for a named backup, or for the cluster's newest backup if the name is ``latest``.

@@ -62,7 +62,7 @@ def compare_inventories(source: Inventory, copy: Inventory, omitted: Collection[
     return found
 
 
-def _compare_definition(name: ObjectName, source: Inventory, copy: Inventory, found: Findings) -> None:
+def _compare_definition(name: ObjectName, source: Inventory, copy: Inventory, found: Findings) -> None:  # noqa: C901
     def text(inventory: Inventory, statements: list[str]) -> str:
         return normalize(name.kind, map(Statement, statements), inventory.collations)
 

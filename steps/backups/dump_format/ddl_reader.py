@@ -52,7 +52,7 @@ class Statement:
     name: str = ""
 
 
-def statements(text: str) -> Iterator[Statement]:
+def statements(text: str) -> Iterator[Statement]:  # noqa: C901
     """Yield a file's statements in order. Comments between statements are dropped, and those inside are kept.
 
     The parser tracks SET sql_mode statements, because the SQL mode determines whether a backslash escapes a quote.

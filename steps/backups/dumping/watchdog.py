@@ -97,7 +97,7 @@ def in_background(work: Callable[[threading.Event], None]) -> Iterator[None]:
 
 
 @contextmanager
-def watch_snapshot(
+def watch_snapshot(  # noqa: C901
     address: str, port: int, credentials: Credentials, what: str, sessions: Callable[[Connection], Collection[int]]
 ) -> Iterator[Callable[[], None]]:
     """Kill a snapshot's sessions if they block the server. Yield a function that raises SnapshotLost if that happened.

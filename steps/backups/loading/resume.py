@@ -11,7 +11,7 @@ from steps.cluster.restores.state import DAMAGED, DISCARDING, ENDED_PHASES, REPL
 from steps.core.errors import Refused
 
 
-def find_resumable(
+def find_resumable(  # noqa: C901
     found: list[Restore],
     there: ExistingObjects,
     plan: RestorePlan,

@@ -275,7 +275,7 @@ def load_chunk(
             log("enum-check-started", file=chunk.file)
 
 
-def _load(
+def _load(  # noqa: C901
     connection: Connection,
     source: Source,
     restore: Restore,

@@ -35,7 +35,7 @@ _STRICT_SECONDARIES = (
 )
 
 
-def prepare_cluster(
+def prepare_cluster(  # noqa: C901
     target: Target, plan: RestorePlan, *, replay: bool = False, accept_missing: bool = False, dry_run: bool = False
 ) -> None:
     """Check that the cluster is compatible with the backup's server settings, and apply them to an empty cluster.

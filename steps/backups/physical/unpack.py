@@ -114,7 +114,7 @@ def _final_files(backup: PhysicalBackup) -> _Files:
     return files
 
 
-def _write(backup: PhysicalBackup, files: _Files, target: Path, parallel: int, advance: Callable[[int], None]) -> None:
+def _write(backup: PhysicalBackup, files: _Files, target: Path, parallel: int, advance: Callable[[int], None]) -> None:  # noqa: C901
     settings = backup.recording.settings
     page_size = int(settings["innodb_page_size"])
     for file in files.values():

@@ -74,7 +74,7 @@ def alter_schema(connection: Connection, schema: str, statement: str) -> None:
     query(connection, statement if is_alter else displaced_tables.with_schema_name(statement, "ALTER DATABASE", schema))
 
 
-def replace_programs(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> None:
+def replace_programs(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> None:  # noqa: C901
     """Replace the options, libraries, routines and views of each fully restored schema, and drop its events."""
     for schema in _whole(plan):
         created = create_schema_statement(schema)

@@ -86,7 +86,7 @@ def is_denied(error: StepError) -> bool:
 
 
 @contextmanager
-def translate_errors(action: str, bucket: str) -> Iterator[None]:
+def translate_errors(action: str, bucket: str) -> Iterator[None]:  # noqa: C901
     """Convert boto3 exceptions to step errors.
 
     Args:

@@ -129,7 +129,7 @@ class OldVolumes:
         pods = [pod_name(cluster, ordinal) for ordinal in range(servers)]
         return cls(kube, cluster, root, [pod for pod in pods if claim_of(pod) in old_claims])
 
-    def adopt(self, snapshot: ClusterSnapshot) -> str:
+    def adopt(self, snapshot: ClusterSnapshot) -> str:  # noqa: C901
         """Prepare servers with old volumes to join the new group. Return what is still pending, or an empty string.
 
         The call is safe to interrupt and repeat. The operator cannot log in to a server until that server is fully

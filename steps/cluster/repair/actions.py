@@ -31,7 +31,7 @@ _LOCK_IS_HELD = 3133
 _NO_FUNCTION = (1046, 1305)
 
 
-def take(kube: Kube, credentials: Credentials, survey: Survey, action: Action) -> None:
+def take(kube: Kube, credentials: Credentials, survey: Survey, action: Action) -> None:  # noqa: C901
     """Carry out an action. Raise StepError if it fails."""
     if action.kind is Kind.RELEASE:
         _release(kube, survey, action.pod)

@@ -483,7 +483,7 @@ def _operator_can_finish(survey: Survey) -> bool:
     return min(status.uptime for status in servers) < OPERATOR_SECONDS
 
 
-def _rejoins(
+def _rejoins(  # noqa: C901
     survey: Survey, source: str, pods: list[str], single_primary: bool, *, will_stop: bool = False
 ) -> tuple[list[Action], tuple[Outsider, ...]]:
     """Return the actions that bring servers back into the group, and the servers for which that is not possible.

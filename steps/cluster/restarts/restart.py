@@ -351,7 +351,7 @@ class _RollingRestart:
             f"kubectl logs {server.pod} -c {SERVER_CONTAINER} -n {self._kube.namespace}."
         )
 
-    def _evict(self, server: ServerInstance, number: int) -> None:
+    def _evict(self, server: ServerInstance, number: int) -> None:  # noqa: C901
         """Request the eviction of a server's pod, and retry until the eviction is accepted."""
         deadline = now() + EVICTION_SECONDS
         is_blocked = False

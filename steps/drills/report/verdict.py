@@ -42,7 +42,7 @@ class Verdict:
     app_failure: str = ""
 
 
-def judge(
+def judge(  # noqa: C901
     measurement: Measurement,
     writes: Downtime,
     verification: Verification | None,

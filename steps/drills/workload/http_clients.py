@@ -308,7 +308,7 @@ async def _get(session: ClientSession, url: str, answer_seconds: float) -> tuple
     return status, ""
 
 
-def error_kind(error: Exception, answer_seconds: float = ANSWER_SECONDS) -> str:
+def error_kind(error: Exception, answer_seconds: float = ANSWER_SECONDS) -> str:  # noqa: C901
     """Return a short description of a request error, for the report."""
     import aiohttp
 

@@ -28,7 +28,7 @@ def gauges(one: CheckedCluster) -> list[Gauge]:
     return list(_gauges(one))
 
 
-def _gauges(checked: CheckedCluster) -> Iterator[Gauge]:
+def _gauges(checked: CheckedCluster) -> Iterator[Gauge]:  # noqa: C901
     facts, cluster_label = checked.inspection.facts, {"cluster": checked.name}
     yield Gauge(
         "tiphys_cluster_health", "cluster health: 0 ok, 1 warning, 2 critical", LEVELS[checked.health], cluster_label

@@ -181,7 +181,7 @@ class Rules:
                 has_recovered = True
         return has_recovered
 
-    def _findings(self, run: Run, at: str) -> bool:
+    def _findings(self, run: Run, at: str) -> bool:  # noqa: C901
         """Report changes in the critical findings of a health check, and return whether there are critical findings."""
         if run.critical_findings is None:
             return False

@@ -188,7 +188,7 @@ class Archiver:
         self._missed_since = None
         return current, primary
 
-    def _follow(self, member: MemberLog, primary: MemberLog | None, should_stop: Callable[[], object]) -> None:
+    def _follow(self, member: MemberLog, primary: MemberLog | None, should_stop: Callable[[], object]) -> None:  # noqa: C901
         """Archive a member's transactions until the archiver has to choose its source again.
 
         That happens if another member becomes a better source, or if the group's membership or primary changes.

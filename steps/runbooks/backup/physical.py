@@ -188,7 +188,7 @@ def _record_as_chosen(
     return recording
 
 
-def _record(
+def _record(  # noqa: C901
     writer: BackupWriter,
     credentials: Credentials,
     options: PhysicalOptions,

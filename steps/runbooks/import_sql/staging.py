@@ -22,7 +22,7 @@ from steps.runbooks.import_sql.staged_objects import save_definitions
 from steps.runbooks.import_sql.statements import StagingSession, confined, redirected
 
 
-def stage(target: Target, state: Restore, found: Survey, todo: Iterable[Action], parallel: int) -> Counter[Name]:
+def stage(target: Target, state: Restore, found: Survey, todo: Iterable[Action], parallel: int) -> Counter[Name]:  # noqa: C901
     """Create the tables, rows and stored programs in the staging schemas, and return the warnings for each table."""
     names = TemporaryNames(state)
     with target.session() as connection:

@@ -27,7 +27,7 @@ ONLINE = re.compile(r"(?:This server|The member with address (\S+)) was declared
 LEFT = "it left the group"
 
 
-def find(lines: Sequence[Line], pods: Sequence[str]) -> Iterator[Sign]:
+def find(lines: Sequence[Line], pods: Sequence[str]) -> Iterator[Sign]:  # noqa: C901
     """Yield the signs of failure in the log messages of all servers.
 
     The server addresses in `lines` must already have been replaced by the pod names in `pods`.

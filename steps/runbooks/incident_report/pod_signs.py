@@ -84,7 +84,7 @@ def _exits(evidence: Evidence) -> Iterator[tuple[Sign, float]]:
                 yield Sign(kind, run.pod, at, tuple(proof), detail), (at - started).total_seconds() if started else 1e9
 
 
-def _explain_exit(ended: Object, lines: Sequence[error_log.Line]) -> tuple[Kind, str, list[str]]:
+def _explain_exit(ended: Object, lines: Sequence[error_log.Line]) -> tuple[Kind, str, list[str]]:  # noqa: C901
     """Return the kind of failure, a short detail and the supporting log lines for an exit of mysqld.
 
     Crashes are detected mainly from the log, because the exit code may not show the signal. After a crash, mysqld

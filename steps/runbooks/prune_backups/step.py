@@ -198,7 +198,7 @@ def plan_backups(ownership: Ownership, rules: RetentionRules, leases: Mapping[st
     )
 
 
-def make_plan(
+def make_plan(  # noqa: C901
     bucket: Bucket,
     catalog: Catalog,
     cluster: str,

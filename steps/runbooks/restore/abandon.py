@@ -20,7 +20,7 @@ from steps.core.log import log
 from steps.orchestration.frame.change import Plan
 
 
-def abandon_restores(kube: Kube, cluster: str, target: Target, backup: str, *, dry_run: bool) -> str:
+def abandon_restores(kube: Kube, cluster: str, target: Target, backup: str, *, dry_run: bool) -> str:  # noqa: C901
     """End the unfinished restores of `backup`, or all of them if it is ``latest``. Return a summary.
 
     Staging schemas are dropped, and temporary server settings are reverted.

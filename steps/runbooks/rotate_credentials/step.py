@@ -175,7 +175,7 @@ class _RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutpu
     def outputs(self, summary: str, found: _Found | None) -> RotateCredentialsOutputs:
         return RotateCredentialsOutputs(summary=summary or "\n".join(self.lines), next_command=self.next_command)
 
-    def _rotate(self, rotation: Rotation, action: Action) -> str:
+    def _rotate(self, rotation: Rotation, action: Action) -> str:  # noqa: C901
         """Carry out the plan for one account, and return its line of the summary."""
         secret = rotation.secret
         if action is Action.DISCARD:

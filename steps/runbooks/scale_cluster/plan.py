@@ -87,7 +87,7 @@ def describe(scale_plan: Plan, *, dry_run: bool) -> str:
     return f"{DRY_RUN} {text[0].upper()}{text[1:]}"
 
 
-def plan(
+def plan(  # noqa: C901
     current: CurrentSize,
     servers: int | None,
     routers: int | None,

@@ -192,7 +192,7 @@ class _Attempt:
         self._server.drop_work_tables()
         remove_leftovers(self._server.connection)
 
-    def _run(self) -> None:
+    def _run(self) -> None:  # noqa: C901
         cluster, request, result, server = self._cluster, self._request, self._result, self._server
         credentials, wanted = cluster.credentials, request.gtids
         extent = find_extent(cluster.archives(), cluster.created, self._address, credentials, wanted, request.history)

@@ -175,7 +175,7 @@ class Scan:
                     self.problems.append(error)
                     self._only_batches = True
 
-    def _read_transaction(self, transaction: Transaction, checksum: int) -> None:
+    def _read_transaction(self, transaction: Transaction, checksum: int) -> None:  # noqa: C901
         gtid, batch = transaction.gtid, None
         wanted = merged = gtid in self._wanted
         selected = False
@@ -241,7 +241,7 @@ class Scan:
             self.batches.append(batch)
         return True
 
-    def _read_statement(self, gtid: Gtid, statement: Statement, wanted: bool, alteration: Alteration | None) -> None:
+    def _read_statement(self, gtid: Gtid, statement: Statement, wanted: bool, alteration: Alteration | None) -> None:  # noqa: C901
         if statement.verb == "XA":
             _, action, xid = statement.sql.split(" ", 2)
             if action == "START" and wanted:
@@ -281,7 +281,7 @@ class Scan:
         if self._cascades_unknown and drops_key:
             cannot_undo(f"{gtid} dropped a constraint of {names[0]}, which may have had cascades that were not logged")
 
-    def _table(self, gtid: Gtid, event: Event, layout: TableMap, checksum: int) -> Table:
+    def _table(self, gtid: Gtid, event: Event, layout: TableMap, checksum: int) -> Table:  # noqa: C901
         name = Name(layout.schema, layout.table)
         if table := self._tables.get(name):
             if gtid in self._wanted and table.altered and len(self._added.pending(name)) != len(table.added):
@@ -386,7 +386,7 @@ class Scan:
             return [(None, after, None) for after in images]
         return [(before, after, None) for before, after in zip(images[::2], images[1::2], strict=True)]
 
-    def _note_other(
+    def _note_other(  # noqa: C901
         self, gtid: Gtid, table: Table, event: Event, layout: TableMap, checksum: int, batch: Batch | None
     ) -> None:
         """Record the keys of the rows that were changed by a transaction that is not being undone."""

@@ -87,7 +87,7 @@ def compare_tables(target: Target, plan: RestorePlan, manifest: Manifest, parall
     return [_table_result(table, found[table.name]) for table in plan.tables]
 
 
-def _tasks(
+def _tasks(  # noqa: C901
     table: TablePlan, manifest: Manifest, lock: threading.Lock, advance: Callable[[int], None]
 ) -> Iterable[_Task]:
     name = f"{quoted(table.meta.schema)}.{quoted(table.meta.table)}"

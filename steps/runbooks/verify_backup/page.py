@@ -292,7 +292,7 @@ def to_json(result: Result) -> dict[str, Any]:
     }
 
 
-def to_xml(result: Result) -> bytes:
+def to_xml(result: Result) -> bytes:  # noqa: C901
     """Return report.xml, with one JUnit test case per check. Checks that did not run are marked as skipped."""
     request, objects, checks, restoration = result.order, result.objects, result.checks, result.restoration
     total = sum(phase.seconds for phase in result.phases) + (objects.seconds if objects else 0.0)

@@ -68,7 +68,7 @@ def _live_cluster(kube: Kube, name: str) -> tuple[Mapping[str, str], Credentials
     return server_addresses(kube.servers(name)), root_credentials(kube, kube.cluster(name))
 
 
-def check_archive(
+def check_archive(  # noqa: C901
     bucket: Bucket, backup: Backup, scratch: Target, live: LiveCluster, compare: CompareOptions | None = None
 ) -> ReplayResult:
     """Replay the binlog archive on a server to which `backup` was restored.

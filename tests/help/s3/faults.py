@@ -129,7 +129,7 @@ class Proxy:
                     return fault
         return Fault()
 
-    async def _handle_request(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> bool:
+    async def _handle_request(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> bool:  # noqa: C901
         """Handle one request, and return whether the connection can be reused."""
         head = (await reader.readuntil(b"\r\n\r\n")).decode("latin1").split("\r\n")
         method, target, _ = head[0].split(" ", 2)

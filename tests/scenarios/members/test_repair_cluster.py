@@ -161,7 +161,7 @@ def test_errant_write_spreads_only_if_its_printed_command_is_run(outages: Outage
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_random_outage_has_one_primary_and_no_unannounced_loss(outages: Outages, seed: int) -> None:
+def test_random_outage_has_one_primary_and_no_unannounced_loss(outages: Outages, seed: int) -> None:  # noqa: C901
     platform, choices = outages.platform, random.Random(seed)
     pods = outages.roles()
     # At least one member survives, and at least two are hit.

@@ -29,7 +29,7 @@ def model_of(document: dict[str, Any]) -> type:
     return getattr(kubernetes.client, f"{version}{document['kind']}")  # type: ignore[no-any-return]
 
 
-def schema_errors(value: Any, kind: str, path: str) -> Iterator[str]:
+def schema_errors(value: Any, kind: str, path: str) -> Iterator[str]:  # noqa: C901
     """Yield an error for each field that the official client's models lack or that has the wrong type."""
     if kind.startswith("List["):
         if not isinstance(value, list):

@@ -83,7 +83,7 @@ class Lifecycle:
             return obj
         return self.store.put(kind, obj).obj
 
-    def update(
+    def update(  # noqa: C901
         self,
         kind: Kind,
         namespace: str | None,
@@ -131,7 +131,7 @@ class Lifecycle:
             return record.obj
         return new if dry else self.store.put(kind, new).obj
 
-    def delete(
+    def delete(  # noqa: C901
         self, kind: Kind, namespace: str | None, name: str, options: DeleteOptions, dry: bool = False
     ) -> Deleted:
         """Remove an object, or mark it for deletion if it has finalizers or a grace period.

@@ -72,7 +72,7 @@ def _sort_key(record: Record) -> tuple[str, str]:
     return meta.get("namespace", ""), meta["name"]
 
 
-async def watch(request: web.Request, target: Target, store: Store, hub: WatchHub) -> web.StreamResponse:
+async def watch(request: web.Request, target: Target, store: Store, hub: WatchHub) -> web.StreamResponse:  # noqa: C901
     """Handle a watch request by sending the changes since a resource version and then streaming new ones."""
     kind, selects = target.kind, selection(request, target)
     render: Renderer = tables.event_renderer(request, kind) if tables.wants_table(request) else _raw

@@ -20,7 +20,7 @@ _FOLLOW_INTERVAL = 0.1
 _UNSUPPORTED_OPTIONS = ("sinceSeconds", "sinceTime", "timestamps", "stream")
 
 
-async def handle_log(request: web.Request, target: Target, store: Store, home: Path) -> web.StreamResponse:
+async def handle_log(request: web.Request, target: Target, store: Store, home: Path) -> web.StreamResponse:  # noqa: C901
     if request.method != "GET":
         raise not_allowed()
     for name in _UNSUPPORTED_OPTIONS:

@@ -97,7 +97,7 @@ def merge_key(field: str, *lists: object) -> str | None:
     return next((key for key in candidates if all(key in item for item in named)), None)
 
 
-def strategic_merge(target: dict[str, Any], patch: dict[str, Any]) -> dict[str, Any]:
+def strategic_merge(target: dict[str, Any], patch: dict[str, Any]) -> dict[str, Any]:  # noqa: C901
     """Return the result of applying a strategic merge patch to `target`, which is not modified.
 
     Raises:

@@ -124,7 +124,7 @@ class Server:
             return await handle_binding(request, target, self.lifecycle)
         raise no_such_path()
 
-    def _discover(self, request: web.Request, path: str) -> web.Response:
+    def _discover(self, request: web.Request, path: str) -> web.Response:  # noqa: C901
         if path in ("/healthz", "/livez", "/readyz"):
             return web.Response(text="ok")
         if path == "/version":

@@ -100,7 +100,7 @@ def _pod(obj: dict[str, Any]) -> list[Cause]:
     return _pod_spec(obj.get("spec") or {}, "spec")
 
 
-def _pod_spec(spec: dict[str, Any], path: str) -> list[Cause]:
+def _pod_spec(spec: dict[str, Any], path: str) -> list[Cause]:  # noqa: C901
     causes: list[Cause] = []
     if not spec.get("containers"):
         causes.append(required(f"{path}.containers"))
@@ -317,7 +317,7 @@ def type_errors(kind: Kind, obj: dict[str, Any]) -> list[Cause]:
     return _check_types(obj, "")
 
 
-def _check_types(value: Any, path: str) -> list[Cause]:
+def _check_types(value: Any, path: str) -> list[Cause]:  # noqa: C901
     causes: list[Cause] = []
     for name, inner in value.items():
         field_path = f"{path}.{name}" if path else name

@@ -126,7 +126,7 @@ def _term_matches(term: Object, node: Object) -> bool:
     )
 
 
-def _affinity_refusal(pod: Object, node: Object, nodes: Sequence[Object], running: Sequence[Object]) -> str:
+def _affinity_refusal(pod: Object, node: Object, nodes: Sequence[Object], running: Sequence[Object]) -> str:  # noqa: C901
     domain = _Domains(nodes)
     for term in _terms(pod, "podAffinity"):
         matching = [other for other in running if _term_selects(term, pod, other)]

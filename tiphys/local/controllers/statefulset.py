@@ -66,7 +66,7 @@ def replicas(owner: Object) -> int:
     return 1 if count is None else int(count)
 
 
-def plan(owner: Object, pods: Sequence[Object], claims: set[str], deleted_claims: Collection[str] = ()) -> Plan:
+def plan(owner: Object, pods: Sequence[Object], claims: set[str], deleted_claims: Collection[str] = ()) -> Plan:  # noqa: C901
     """Return the next changes for a StatefulSet.
 
     Args:
@@ -260,7 +260,7 @@ class StatefulSetController(ResourceController):
                 )
         return True
 
-    async def _apply_plan(self, owner: dict[str, Any], changes: Plan) -> None:
+    async def _apply_plan(self, owner: dict[str, Any], changes: Plan) -> None:  # noqa: C901
         kube = self._caches.kube
         for claim in changes.claims:
             try:

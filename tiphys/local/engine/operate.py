@@ -123,7 +123,7 @@ def _label(workflow: Object, spec: Object, variables: Mapping[str, object]) -> N
         meta.setdefault("labels", {})[TEMPLATE_LABEL] = reference["name"]
 
 
-def _operate(run: Run) -> None:
+def _operate(run: Run) -> None:  # noqa: C901
     status = run.status
     # The `Terminate` strategy fails a workflow that is still waiting for a lock, but `Stop` does not.
     # Argo also fails a waiting workflow only on `Terminate` (see `releaseLocksForPendingShuttingdownWfs`).

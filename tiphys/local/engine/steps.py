@@ -77,7 +77,7 @@ def _published_variables(run: Run, child_name: str, step: Object, inner: Place) 
     return step_variables(step["name"], result, template)
 
 
-def _execute_group(
+def _execute_group(  # noqa: C901
     run: Run, group: Object, steps: list[Object], inner: Place, scope: Variables, execute: Executor
 ) -> None:
     """Advance every step in a group, and complete the group when all of its steps have finished."""

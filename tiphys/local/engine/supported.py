@@ -166,7 +166,7 @@ def without_nulls(value: Any) -> Any:
     return [without_nulls(item) for item in value] if isinstance(value, list) else value
 
 
-def _check_fields(value: Any, schema: Any, path: str) -> list[str]:
+def _check_fields(value: Any, schema: Any, path: str) -> list[str]:  # noqa: C901
     """Return an error message for each field of `value` that does not conform to `schema`."""
     if schema is NAME:
         return [] if isinstance(value, str) and value else [f"{path}: expected a string, found {value!r}"]
@@ -242,7 +242,7 @@ def _check_patch(patch: str | None, path: str) -> list[str]:
     ]
 
 
-def _check_template(template: Object, path: str) -> list[str]:
+def _check_template(template: Object, path: str) -> list[str]:  # noqa: C901
     kinds = [kind for kind in _KINDS if kind in template]
     errors = []
     if len(kinds) != 1:

@@ -83,7 +83,7 @@ class ClusterController:
                 task.cancel()
             self._prober.close()
 
-    async def _reconcile(self, cluster: Object) -> float:
+    async def _reconcile(self, cluster: Object) -> float:  # noqa: C901
         """Reconcile the cluster once and return the number of seconds until the next reconcile."""
         context, kube = self._context, self._context.kube
         deleting = bool(cluster["metadata"].get("deletionTimestamp"))

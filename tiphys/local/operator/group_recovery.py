@@ -37,7 +37,7 @@ class GroupRecovery:
         self._was_offline = False
         self._retry_at = 0.0
 
-    async def start_group(
+    async def start_group(  # noqa: C901
         self,
         cluster: Object,
         spec: ClusterSpec,

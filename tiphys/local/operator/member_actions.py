@@ -25,7 +25,7 @@ class MemberActions:
         self._context = context
         self._abandoned = AbandonedPods()
 
-    def start(
+    def start(  # noqa: C901
         self,
         cluster: Object,
         pods: Sequence[Object],

@@ -42,7 +42,7 @@ class Wait:
     stuck: bool = False
 
 
-def choose_seed(
+def choose_seed(  # noqa: C901
     members: Sequence[Member], expected: int, created: bool, intent: BootstrapIntent | None, outage_seconds: float
 ) -> StartGroup | Wait:
     """Return the server that should bootstrap the group, or the reason to wait.

@@ -142,7 +142,7 @@ class _Pass:
         self._stored.finish()
         return script
 
-    def _transaction(self, transaction: Transaction, piece: int, number: int, reader: BinlogReader) -> None:
+    def _transaction(self, transaction: Transaction, piece: int, number: int, reader: BinlogReader) -> None:  # noqa: C901
         gtid, checksum_bytes = transaction.gtid, reader.checksum_bytes
         skipped, refusal = gtid in self._plan.skipped, self._refused.get(gtid)
         tables: dict[bytes, tuple[TableMap, Route]] = {}

@@ -79,7 +79,7 @@ class Objects:
         self._catalog, self._existence = catalog, existence
         self._tablespaces = existence.tablespaces
 
-    def schema(self, step: Step, statement: Statement, server_charset: str) -> Rewrite | None:
+    def schema(self, step: Step, statement: Statement, server_charset: str) -> Rewrite | None:  # noqa: C901
         """Analyze CREATE, ALTER or DROP SCHEMA."""
         catalog, name, verb = self._catalog, statement.names[0], statement.verb
         exists, charset = name.schema in catalog.schemas, read_charset(statement.body.rest())

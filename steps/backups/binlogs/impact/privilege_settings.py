@@ -31,7 +31,7 @@ class PrivilegeSettings:
             if (statement := parse(ddl.sql)).verb == "GRANT" and (change := parse_account_change(statement)):
                 self._grant(change)
 
-    def follow(self, statement: Statement, committed: datetime) -> None:
+    def follow(self, statement: Statement, committed: datetime) -> None:  # noqa: C901
         """Analyze a statement that is replayed."""
         if statement.kind in _ROUTINES and statement.verb == "CREATE":
             self.uses.append(SettingUse("CREATE", committed, statement.names[0]))

@@ -74,7 +74,7 @@ class RowChanges:
             self._script.set_rule(name, step.position, route.rule)
         return route
 
-    def change_rows(self, step: Step, event: Event, layout: TableMap, route: Route, checksum_bytes: int) -> None:
+    def change_rows(self, step: Step, event: Event, layout: TableMap, route: Route, checksum_bytes: int) -> None:  # noqa: C901
         """Analyze a row event."""
         name, kind = Name(layout.schema, layout.table), ROW_EVENTS[event.type]
         if (table := self._catalog.source.get(name)) is None:

@@ -176,7 +176,7 @@ def empty_metadata(code: int) -> bytes:
     return bytes(code not in _FIXED_BYTES)
 
 
-def _width(code: int, metadata: Iterator[int]) -> Width:
+def _width(code: int, metadata: Iterator[int]) -> Width:  # noqa: C901
     """Return the width of a column type, and consume its metadata."""
     if code in (_FLOAT, _DOUBLE):
         return Width(next(metadata))

@@ -159,7 +159,7 @@ def _free_nodes(context: FaultContext, pod: Object, nodes_by_pod: Mapping[str, s
     return schedulable_nodes(pod, nodes, volumes)
 
 
-def _move(
+def _move(  # noqa: C901
     context: FaultContext, member: ColocatedMember, pod: Object, stop_reason: Callable[[], str], seconds: float
 ) -> ColocatedMember:
     """Evict a member to move it, and wait until it has been rescheduled and the group is fully ONLINE."""

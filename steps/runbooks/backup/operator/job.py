@@ -68,7 +68,7 @@ class JobFailed(StepError):
     """The operator's backup Job failed."""
 
 
-def wait_for_completion(
+def wait_for_completion(  # noqa: C901
     kube: Kube, bucket: Bucket, name: str, patience: Timeouts, check: Callable[[], None] = lambda: None
 ) -> MySQLBackupStatus:
     """Wait until a MySQLBackup is Completed, measuring progress by the size of the dump in the bucket.

@@ -169,7 +169,7 @@ class Interpreter:
         names = column_names(self._text(columns)) if columns else table.visible
         return {position for position, name in enumerate(names) if name in table.generated}
 
-    def _create(self, text: Text) -> list[Action]:
+    def _create(self, text: Text) -> list[Action]:  # noqa: C901
         cursor = text.cursor
         if replaces := bool(cursor.accept("OR") and cursor.accept("REPLACE")):
             text.replace(cursor.peek(-2), cursor.peek(-1))

@@ -25,7 +25,7 @@ class Head(NamedTuple):
     conditional: bool
 
 
-def heads(statements: Iterable[RawStatement], found: Survey) -> Iterator[Head]:
+def heads(statements: Iterable[RawStatement], found: Survey) -> Iterator[Head]:  # noqa: C901
     """Yield the statements to run. Raise BadFile for a client command."""
     variables = Variables(Survey(found.options))
     variables.session = replace(variables.session, schema=found.options.default_schema)

@@ -91,7 +91,7 @@ class ScriptSession:
             text = f"MySQL gave warning {code}, so values may have been changed"
             self.notes.setdefault(text, Note(text, line)).count += 1
 
-    def _prepared(self, head: Head, name: Name) -> bytes:
+    def _prepared(self, head: Head, name: Name) -> bytes:  # noqa: C901
         text, found = head.text, self._found
         if head.verb == "SET" and ";" not in text.words:
             # The driver decodes all messages and column names as UTF-8.

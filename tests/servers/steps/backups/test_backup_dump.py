@@ -70,7 +70,7 @@ def rows_of(content: bytes) -> bytes:
         return reader.read()
 
 
-def fill_from(connection: Any, files: dict[str, bytes], tmp_path: Path) -> None:
+def fill_from(connection: Any, files: dict[str, bytes], tmp_path: Path) -> None:  # noqa: C901
     """Load a dump without Tiphys's loader: definitions, rows, triggers, then views."""
     query(connection, "SET SESSION sql_mode='NO_AUTO_VALUE_ON_ZERO', foreign_key_checks=0, time_zone='+00:00'")
     for schema_file in [name for name in files if "@" not in name and name.endswith(".json") and name != MANIFEST]:

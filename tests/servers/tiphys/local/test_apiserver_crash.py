@@ -24,7 +24,7 @@ NAMESPACE = "default"
 
 
 @pytest.mark.soak
-async def test_sigkill_loses_no_acknowledged_write(tmp_path: Path) -> None:
+async def test_sigkill_loses_no_acknowledged_write(tmp_path: Path) -> None:  # noqa: C901
     server = ApiServerProcess(tmp_path)
     server.start()
     acknowledged: dict[str, int] = {}

@@ -295,7 +295,7 @@ def changes_rows(connection, statement):
     return query(connection, "SELECT ROW_COUNT()")[0][0] > 0
 
 
-def random_case(seed, source, reference, scratch):
+def random_case(seed, source, reference, scratch):  # noqa: C901
     """Undo a random transaction, and compare the result with `reference`. Return the cause of a refusal, if any."""
     rng, numbers = random.Random(seed), itertools.count(1)
     tables = random_family(rng)

@@ -97,7 +97,7 @@ def attempt(connection, statement):
 @pytest.mark.parametrize(
     "number, count", [(0, 8), *(pytest.param(number, 25, marks=pytest.mark.soak) for number in range(1, 21))]
 )
-def test_rows_without_conflicts_equal_a_server_without_the_mistake(source, copy, number, count):
+def test_rows_without_conflicts_equal_a_server_without_the_mistake(source, copy, number, count):  # noqa: C901
     rng = random.Random(number)
     with session(source.primary.address, 3306, ROOT) as live, session(copy.address, 3306, ROOT) as spared:
         query(spared, "CREATE SCHEMA app")
@@ -198,7 +198,7 @@ def added_values(connection, subject):
 @pytest.mark.parametrize(
     "number, count", [(0, 3), *(pytest.param(number, 12, marks=pytest.mark.soak) for number in range(1, 21))]
 )
-def test_bad_deploy_among_other_writes_and_ddl_equals_a_server_without_it(source, copy, number, count):
+def test_bad_deploy_among_other_writes_and_ddl_equals_a_server_without_it(source, copy, number, count):  # noqa: C901
     rng = random.Random(number)
     with session(source.primary.address, 3306, ROOT) as live, session(copy.address, 3306, ROOT) as spared:
 
