@@ -201,7 +201,7 @@ class _Search:
     """
 
     bucket: Bucket
-    keyring: Keyring
+    keyring: Keyring | None
     backups: list[Backup]
     may_choose: bool
     foreign_histories: set[str]

@@ -77,7 +77,7 @@ class Session:
         """Close the connection, ignoring any errors."""
         try:
             self._connection.shutdown()
-        except Exception:
+        except Exception:  # The connection is unusable either way.
             return
 
     def __enter__(self) -> Session:
