@@ -1,19 +1,22 @@
 """Tests that the names and calls of every release still work, and that overrides of old method names take effect."""
 
+import ast
 import dataclasses
 import dis
 import functools
 import inspect
 import sys
 from pkgutil import resolve_name
+from types import ModuleType
 
 import pytest
 
 from steps.cluster.locks.cluster_lock import ClusterLock
+from steps.compat.options import from_parameters
 from steps.drills.faults.fault import Fault
 from steps.drills.faults.outage import QuorumLoss
 from steps.drills.faults.registry import DeletePod
-from steps.moved import MovedModules
+from steps.moved import MovedModules, _apply_changes
 from tests.help import PROJECT
 from tests.help.record_api import function_of
 
@@ -50,12 +53,12 @@ def has_member(cls, name):
 
 
 def accepted_arguments(function, arguments, keywords):
-    """Call a function without running its body. Return the arguments that it or its compatibility adapter received."""
+    """Call a function without running its body. Return the arguments that it, its options or its adapter received."""
     target = inspect.unwrap(function).__code__
     received = {}
 
     def stop_at_entry(frame, event, _):
-        if event == "call" and (frame.f_code is target or is_adapter(frame)):
+        if event == "call" and (frame.f_code is target or builds_options(frame) or is_adapter(frame)):
             received.update(frame.f_locals)
             raise Entered
 
@@ -73,10 +76,28 @@ def accepted_arguments(function, arguments, keywords):
     return received
 
 
+def builds_options(frame):
+    return frame.f_code.co_name == "__init__" and frame.f_back.f_code is from_parameters.__code__
+
+
 def is_adapter(frame):
-    # Exclude the adapters in the module `defaults`, because they only forward arguments to the real function.
-    module = frame.f_globals["__name__"]
-    return ".compat." in module and not module.endswith(".defaults") and "current" in frame.f_locals
+    """Return whether a frame is that of an adapter with a fixed signature. `adapter_problem` checks its body.
+
+    Entering an adapter that takes any arguments proves nothing, so the call must continue through it.
+    """
+    takes_anything = frame.f_code.co_flags & (inspect.CO_VARARGS | inspect.CO_VARKEYWORDS)
+    return ".compat." in frame.f_globals.get("__name__", "") and "current" in frame.f_locals and not takes_anything
+
+
+def adapter_problem(adapter, current):
+    """Return why an adapter's call of `current` would fail, or None. It reads the source, as adapters need servers."""
+    for node in ast.walk(ast.parse(inspect.getsource(adapter))):
+        if isinstance(node, ast.Call) and ast.unparse(node.func) == "current":
+            try:
+                inspect.signature(current).bind(*node.args, **{each.arg: each.value for each in node.keywords})
+            except TypeError as error:
+                return f"{ast.unparse(node)}: {error}"
+    return None
 
 
 def call_problem(value, parameters):
@@ -132,6 +153,56 @@ def compatible(cluster, timeout=5, force=False): ...
 @pytest.mark.parametrize("function", [renamed, extended, reordered, without_default, compatible])
 def test_the_check_accepts_only_a_compatible_signature(function):
     assert (call_problem(function, "cluster,timeout=") is None) == (function is compatible)
+
+
+@dataclasses.dataclass
+class Options:
+    cluster: str
+    timeout: int = 5
+    force: bool = False
+
+
+def with_options(options: Options): ...
+
+
+@pytest.mark.parametrize(
+    ("listed", "released", "works"),
+    [
+        ("cluster,timeout", "cluster,timeout", True),
+        ("timeout,cluster", "cluster,timeout", False),
+        ("cluster,force", "cluster,timeout", False),
+        ("cluster,timeout", "cluster,timeout,force", False),
+        ("cluster,seconds", "cluster,seconds", False),
+        ("timeout,force", "timeout,force", False),
+    ],
+    ids=["correct", "reordered", "wrong field", "too short", "removed field", "new required field"],
+)
+def test_the_check_accepts_only_a_correct_line_for_options(listed, released, works):
+    module = ModuleType("example")
+    module.step = with_options
+    _apply_changes(module, {f"step({listed})": "steps.compat.options:from_parameters"})
+    assert (call_problem(module.step, released) is None) == works
+
+
+def test_every_adapter_calls_the_current_signature():
+    lines = [row for table in PROJECT.glob("*/moved.txt") for row in rows(table) if row[0].endswith("()")]
+    assert lines
+    for place, path in lines:
+        adapter = resolve_name(path)
+        current = resolve_name(place.removesuffix("()"))
+        if inspect.isclass(current):
+            current = current.__init__
+        if inspect.isfunction(adapter):  # The released calls run through the others.
+            assert adapter_problem(adapter, current) is None, place
+
+
+def example_adapter(current, cluster):
+    current(cluster, timeout=5)
+
+
+@pytest.mark.parametrize("function", [renamed, extended, reordered, compatible])
+def test_the_check_rejects_an_outdated_adapter(function):
+    assert (adapter_problem(example_adapter, function) is None) == (function is compatible)
 
 
 def test_every_old_member_leads_to_the_new_one():
