@@ -58,8 +58,10 @@ class Kube(Cluster):
 
     def __init__(self, cluster: Cluster, namespace: str):
         """Share the connection of `cluster`."""
-        vars(self).update(vars(cluster))
-        self.cluster = cluster
+        # `Cluster.__init__` would load the kubeconfig and run its login plugin again.
+        self.where = cluster.where
+        self._connection = cluster._connection
+        self.cluster = cluster  # Only callers of earlier releases use it.
         self.namespace = namespace
         self._resources: dict[str, list[Resource]] = {}
         self._lock = threading.Lock()

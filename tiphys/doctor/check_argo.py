@@ -163,7 +163,7 @@ def _parallelism(kube: Kube, config: ArgoConfig) -> Iterator[Finding]:
     limit, name = min(numbers)
     archivers = 0
     with suppress(Forbidden, NotFound):
-        clusters = clusters_with_declared(kube.cluster)
+        clusters = clusters_with_declared(kube)
         labels = [item["metadata"].get("labels") or {} for item in clusters]
         archivers = sum(each.get(name) == "on" for each in labels for name in (BINLOGS_LABEL, JOIN_GUARD))
     needed = archivers + SPARE_SLOTS

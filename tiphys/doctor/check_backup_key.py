@@ -24,7 +24,7 @@ def check(kube: Kube) -> Iterator[Finding]:
     """
     wanted = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": SECRET}}
     try:
-        names = ", ".join(with_physical_backups(clusters_with_declared(kube.cluster)))
+        names = ", ".join(with_physical_backups(clusters_with_declared(kube)))
         secret = kube.find(wanted) if names else None
     except ToolError:
         return

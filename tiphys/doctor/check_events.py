@@ -21,7 +21,7 @@ MONITORING_PORT = 8222
 def check(kube: Kube) -> Iterator[Finding]:
     """Yield a warning if any accepted event failed to start a run."""
     try:
-        letters = dead_letters(kube.cluster, kube.namespace)
+        letters = dead_letters(kube, kube.namespace)
     except (Forbidden, NotFound):
         # Report nothing here, because `tiphys doctor` has separate checks for missing permissions and CRDs.
         return
@@ -85,7 +85,7 @@ def stream_limit(kube: Kube) -> Iterator[Finding]:
     """Yield a warning if the bus's stream can fill its volume. The EventBus shows only the limit of a new stream."""
     with (
         suppress(ToolError, OSError, HTTPException, ValueError),
-        forward(kube.cluster, "eventbus-default-js-0", MONITORING_PORT) as port,
+        forward(kube, "eventbus-default-js-0", MONITORING_PORT) as port,
         closing(HTTPConnection(LOOPBACK, port, timeout=5)) as connection,
     ):
         connection.request("GET", "/jsz?streams=true&config=true")

@@ -35,7 +35,7 @@ def check(kube: Kube, s3: S3 | None) -> Finding:  # noqa: C901
         return Finding("s3", WARNING, _VOLUME)
     config_map = _config_map(kube)
     try:
-        settings = _with_prefix(s3.settings(), config_map) if s3 else settings_of(kube.cluster)
+        settings = _with_prefix(s3.settings(), config_map) if s3 else settings_of(kube)
     except Forbidden as error:
         if "pods" in error.message:
             return Finding("s3", WARNING, error.message, (_VOLUME,))

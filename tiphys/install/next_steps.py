@@ -78,7 +78,7 @@ def webhook(objects: list[Object], options: InstallOptions, example: str, *, is_
 def find_clusters(kube: Kube) -> Clusters | None:
     """Return the MySQL clusters of the namespace, or None if they cannot be listed."""
     try:
-        listed = clusters_with_declared(kube.cluster)
+        listed = clusters_with_declared(kube)
     except (Forbidden, NotFound):
         return None
     clusters = {}

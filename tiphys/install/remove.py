@@ -109,7 +109,7 @@ def plan_removal(kube: Kube, *, keep_secrets: bool) -> Removal:
     to_delete = [*sorted(to_delete, key=order.sort_key, reverse=True), parent]
     own_names = {display_name(item) for item in to_delete}
     others = [item for item in all_objects(kube) if item not in own_names]
-    return Removal(to_delete, kept, namespace, others, tuple(notes), tuple(guarded_clusters(kube.cluster)))
+    return Removal(to_delete, kept, namespace, others, tuple(notes), tuple(guarded_clusters(kube)))
 
 
 def all_objects(kube: Kube) -> list[str]:
@@ -216,7 +216,7 @@ def execute(kube: Kube, removal: Removal, *, seconds: float, report: Report) -> 
         # A running guard would create its events again.
         delete_objects(kube, starters, polling.now() + seconds, report)
         report("waiting", f"for the removal of the join guard from {join_names(removal.guarded, SHOWN)}")
-        for note in remove_guard_events(kube.cluster, list(removal.guarded), seconds):
+        for note in remove_guard_events(kube, list(removal.guarded), seconds):
             report("warning", note)
     deadline = polling.now() + seconds
     delete_objects(kube, [item for item in removal.objects[:-1] if item not in starters], deadline, report)
