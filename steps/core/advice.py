@@ -42,7 +42,7 @@ class Advice:
         runbook: The runbook to submit, or empty if a person must act.
         parameters: All parameters of that run, without placeholders.
         manual: What a person must do, or empty if a runbook does it.
-        waits: Whether a person would only have to wait. It is None in entries of 0.4.0, which said that in `manual`.
+        waits: Whether a person would only have to wait. If it is None, `manual` says so, as it did in 0.4.0.
         cluster: The cluster that a person must attend to, if known. A run has it in `parameters`.
     """
 
@@ -92,8 +92,8 @@ class Advice:
         if self.runbook:
             return entry | {"runbook": self.runbook, "parameters": dict(self.parameters)}
         entry["manual"] = self.manual
-        if self.waits:
-            entry["waits"] = True
+        if self.waits is not None:
+            entry["waits"] = self.waits
         if self.cluster:
             entry["cluster"] = self.cluster
         return entry
@@ -148,9 +148,16 @@ def dumps(advice: Iterable[Advice]) -> str:
 def loads(text: str) -> list[Advice]:
     """Parse the output. Return nothing for any other text, such as a custom step's own output of that name."""
     try:
-        return [Advice(**{**entry, "risk": Risk(entry["risk"])}) for entry in json.loads(text)]
+        return [_from_json(entry) for entry in json.loads(text)]
     except (ValueError, TypeError, KeyError):
         return []
+
+
+def _from_json(entry: dict[str, Any]) -> Advice:
+    values = {**entry, "risk": Risk(entry["risk"])}
+    if "cluster" in values:  # 0.5.0 added both keys, but omitted `waits` if it was false.
+        values.setdefault("waits", False)
+    return Advice(**values)
 
 
 def lines(advice: Iterable[Advice], namespace: str) -> list[str]:

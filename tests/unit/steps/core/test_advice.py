@@ -88,3 +88,16 @@ def test_custom_output_of_the_same_name_is_kept(tmp_path):
 
     CliRunner().invoke(page, env={"STEP_OUTPUTS": str(tmp_path)})
     assert (tmp_path / "next").read_text() == "2"
+
+
+@pytest.mark.parametrize("action", ["Wait for nobody.", "Give it a minute."])
+@pytest.mark.parametrize("waits", [False, True])
+def test_waiting_round_trips_with_any_wording(action, waits):
+    [read] = advice.loads(advice.dumps([advice.Advice(reason="It is down.", manual=action, waits=waits)]))
+    assert read.is_wait is waits
+
+
+@pytest.mark.parametrize(("keys", "waits"), [({}, True), ({"cluster": "db"}, False)], ids=["0.4.0", "0.5.0"])
+def test_released_entry_without_waits_keeps_its_meaning(keys, waits):
+    [read] = advice.loads(json.dumps([{"reason": "It is down.", "risk": "none", "manual": "Wait for it.", **keys}]))
+    assert read.is_wait is waits
