@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from steps.backups.catalog.foreign_dumps import log_disabled_events
 from steps.backups.dump_format.ddl_reader import statements
@@ -29,6 +29,15 @@ SELECT event_schema, event_name, status, definer, character_set_client, collatio
 FROM information_schema.events WHERE {OTHER_EVENTS} ORDER BY 1, 2
 """
 WHY = "keep-events-disabled is set"
+
+
+class _EventRow(NamedTuple):
+    schema: str
+    name: str
+    status: str
+    definer: str
+    character_set: str
+    collation: str
 
 
 def with_disabled_events(plan: RestorePlan) -> tuple[RestorePlan, list[str]]:
@@ -53,8 +62,8 @@ def disable_events(connection: Connection, target: Target, state: RecoveryState)
     Call this during a recovery, while the event scheduler is still off.
     """
     # After a failover, another member may hold an event as enabled, and a repair would then enable it.
-    enabled = [row for row in read_events(connection) if row[2] != DISABLED]
-    state.disabled = sorted({*state.disabled, *(f"{schema}.{name}" for schema, name, *_ in enabled)})
+    enabled = [event for event in read_events(connection) if event.status != DISABLED]
+    state.disabled = sorted({*state.disabled, *(f"{event.schema}.{event.name}" for event in enabled)})
     state.save(connection)
     for event in enabled:
         alter_event(target, event, "DISABLE")
@@ -62,15 +71,16 @@ def disable_events(connection: Connection, target: Target, state: RecoveryState)
         log("events-disabled", events=state.disabled, why=WHY, next="ALTER EVENT ... ENABLE")
 
 
-def read_events(connection: Connection) -> list[tuple[Any, ...]]:
+def read_events(connection: Connection) -> list[_EventRow]:
     """Return the schema, name, status, definer, character set and collation of each event."""
-    return query(connection, _EVENTS)
+    return [_EventRow(*row) for row in query(connection, _EVENTS)]
 
 
 def alter_event(target: Target, event: tuple[Any, ...], status: str) -> None:
     """Set an event's status to ENABLE or DISABLE. `event` is a row returned by `read_events`."""
-    with target.session() as session, writable(session, event[0]):
-        set_status(session, Event(*event), status)
+    altered = Event(*event)
+    with target.session() as session, writable(session, altered.schema):
+        set_status(session, altered, status)
 
 
 def list_disabled(connection: Connection, state: RecoveryState) -> str:

@@ -108,10 +108,12 @@ def read_group_events(
         has_source = bool(events and query(connection, _HAS_SOURCE))
     statuses = {event.version: {event.status} for event in events}
     running = {event.version for event in events if event.status == ENABLED}
-    needs_others = any(event.status not in (ENABLED, DISABLED) for event in events)
-    for member in topology.members if needs_others else ():
+    others = []
+    if any(event.status not in (ENABLED, DISABLED) for event in events):
+        others = [member for member in topology.members if member != primary]
+    for member in others:
         # A member that lags has another version of an event that was altered since, so its status is ignored.
-        for event in _read_member(member, credentials, timeout) if member != primary else ():
+        for event in _read_member(member, credentials, timeout):
             statuses.get(event.version, set()).add(event.status)
             if event.status == ENABLED and member in writers:
                 running.add(event.version)

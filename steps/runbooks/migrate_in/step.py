@@ -144,7 +144,7 @@ class _MoveChange(Change[MigrateInOptions, MigrateInOutputs, _Found]):
     def verify(self, found: _Found) -> None:
         with self.primary.session() as target:
             gtids, status = executed(target), read_status(target)
-            events = [f"{schema}.{name}" for schema, name, state, *_ in read_events(target) if state != "ENABLED"]
+            events = [f"{event.schema}.{event.name}" for event in read_events(target) if event.status != "ENABLED"]
         if bool(status.receiver) != (self.verdict == "following"):
             raise StepError(f"{self.cluster} {status}, which was not planned.")
         topology = read_topology(self.kube, self.cluster, credentials=self.credentials)

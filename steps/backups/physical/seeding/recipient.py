@@ -174,11 +174,14 @@ def remove_source_state(target: Target, manifest: Manifest) -> None:
         archivers = query(connection, "SELECT CAST(user AS CHAR), host FROM mysql.user WHERE user = %s", [ARCHIVER])
         if accounts := [*unused_generated_accounts(connection), *archivers]:
             query(connection, drop_statement(accounts))
-        for event in read_events(connection) if "enabledEvents" in (manifest.physical or {}) else ():
+        if "enabledEvents" not in (manifest.physical or {}):
+            return
+        for event in read_events(connection):
             # A secondary reports an event as REPLICA_SIDE_DISABLED, unless it created the event as the primary.
             # The backup may come from a secondary, so read from its manifest which scheduled events were enabled.
-            if event[2].endswith("SIDE_DISABLED") or (event[2] == "ENABLED" and event[:2] not in enabled):
-                alter_event(target, event, "ENABLE" if event[:2] in enabled else "DISABLE")
+            was_enabled = (event.schema, event.name) in enabled
+            if event.status.endswith("SIDE_DISABLED") or (event.status == "ENABLED" and not was_enabled):
+                alter_event(target, event, "ENABLE" if was_enabled else "DISABLE")
 
 
 def resume(target: Target, runs_events: bool) -> None:
