@@ -78,13 +78,14 @@ def open_cluster(kube: Kube, move: Move, primary: Target) -> Move:
     with primary.session() as connection, exclusive(connection):
         remove_channel(connection, CHANNEL)
         for event in read_events(connection):
-            if event[:2] in pairs(move.events) and event[2] != "ENABLED":
+            if (event.schema, event.name) in pairs(move.events) and event.status != "ENABLED":
                 alter_event(primary, event, "ENABLE")
         set_locked(connection, move.unlock, locked=False)
-    downtime = round(time.time() - move.frozen_at, 3) if move.phase == Phase.OPENING else 0
+    has_cut_over = move.phase == Phase.OPENING
+    downtime = round(time.time() - move.frozen_at, 3) if has_cut_over else 0
     log("cluster-opened", cluster=move.cluster)
     clear_members(kube, move, read_topology(kube, move.cluster, credentials=primary.credentials), has_ended=True)
-    return update(kube, move, phase=Phase.DONE, downtime=downtime)
+    return update(kube, move, phase=Phase.DONE, downtime=downtime, has_cut_over=has_cut_over)
 
 
 def settle(kube: Kube, cluster: str, lock: ClusterLock | None = None) -> str:

@@ -53,6 +53,7 @@ class Move:
         status: The channel's state at `status_at`, for `tiphys clusters`, which cannot connect to MySQL.
         json_types: Whether the copy has kept the types of the values in JSON documents.
         host_map: The new host for the accounts with each host, or for each single account as ``user@host``.
+        has_cut_over: Whether a cut-over has opened the cluster.
     """
 
     cluster: str
@@ -81,15 +82,15 @@ class Move:
     lag: int | None = None
     json_types: bool = False
     host_map: Mapping[str, str] = field(default_factory=dict)
+    has_cut_over: bool = False
+
+    def __post_init__(self) -> None:
+        if self.downtime:  # Stored records and callers of earlier releases give only the downtime.
+            object.__setattr__(self, "has_cut_over", True)
 
     @property
     def is_cutting_over(self) -> bool:
         return self.phase in (Phase.FREEZING, Phase.REVERTING, Phase.OPENING)
-
-    @property
-    def has_cut_over(self) -> bool:
-        """Whether a cut-over has opened the cluster. A move that ends in any other way records no downtime."""
-        return self.downtime != 0
 
     def advice(self, reason: str) -> Advice:
         """Return the advice to continue the move."""
@@ -131,8 +132,16 @@ def active_move(cluster: Cluster) -> Move | None:
 
 def store(kube: Kube, cluster: Cluster, move: Move | None) -> None:
     """Replace or remove the record. Raise Conflict if the InnoDBCluster has changed since it was read."""
-    patch = {"metadata": {"annotations": {ANNOTATION: move and json.dumps(asdict(move))}}}
+    patch = {"metadata": {"annotations": {ANNOTATION: move and _to_json(move)}}}
     kube.patch_cluster(cluster.name, patch, resource_version=cluster.resource_version)
+
+
+def _to_json(move: Move) -> str:
+    values = asdict(move)
+    # Released versions ignore a record with an unknown key, and recognize a cut-over by a downtime that is not zero.
+    if values.pop("has_cut_over"):
+        values["downtime"] = move.downtime or 0.001
+    return json.dumps(values)
 
 
 def update(kube: Kube, move: Move, **changes: Any) -> Move:
