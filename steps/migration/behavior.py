@@ -18,6 +18,7 @@ from steps.cluster.waiting import ClusterSnapshot
 from steps.core.advice import manual
 from steps.core.report.text import join_names, sentence
 from steps.core.submission import submit
+from steps.migration._blocker import Blocker
 from steps.migration.obstacle import FUNCTIONS, SERVER_VARIABLES, TIME_ZONE, Obstacle
 from steps.migration.provider import setting_obstacle
 from steps.migration.source import Schemas
@@ -61,6 +62,9 @@ class Behavior:
         return dict(query(self.target, "SHOW GLOBAL VARIABLES"))
 
     def functions(self) -> Iterator[Obstacle]:
+        yield from map(Obstacle._from_blocker, self._functions())
+
+    def _functions(self) -> Iterator[Blocker]:
         """Yield the calls in the moved programs that work on the source, but would fail on the cluster."""
         programs = [each for each in read_programs(self.source) if self.schemas.schema(each.schema)]
         moved_schemas = {name.lower() for name in self.schemas.on(self.source)}
@@ -76,14 +80,17 @@ class Behavior:
                 hashes.append(seen)
             elif call.schema:
                 cure = "on the source, put it into a schema that is moved, and change the callers"
-                yield Obstacle.of(seen, cure, name=FUNCTIONS)
+                yield Blocker.of(seen, cure, name=FUNCTIONS)
             else:
-                yield Obstacle.of(seen, "install it on each member, or change the callers", name=FUNCTIONS)
+                yield Blocker.of(seen, "install it on each member, or change the callers", name=FUNCTIONS)
         if hashes:
             cure = "install the component classic_hashing"
-            yield Obstacle.on_members("; ".join(hashes), self.cluster, _INSTALL_HASHES, cure=cure, name=FUNCTIONS)
+            yield Blocker.on_members("; ".join(hashes), self.cluster, _INSTALL_HASHES, cure=cure, name=FUNCTIONS)
 
     def system_time_zone(self) -> Iterator[Obstacle]:
+        yield from map(Obstacle._from_blocker, self._system_time_zone())
+
+    def _system_time_zone(self) -> Iterator[Blocker]:
         """Yield the uses of the zone SYSTEM, if the operating systems are in different zones.
 
         No setting of the cluster cures them, because events and replicated statements carry the name SYSTEM.
@@ -100,16 +107,15 @@ class Behavior:
         zone = _fixed_zone(offsets) if is_default else self._theirs["time_zone"]
         if is_default and not zone:
             cure = "load the time zone tables on the source, and set its time_zone to the name of that zone"
-            yield Obstacle.of(by_default, cure, name=TIME_ZONE)
+            yield Blocker.of(by_default, cure, name=TIME_ZONE)
             return
         if is_default:
-            yield setting_obstacle(
-                self._theirs, f"{by_default}, so reconnect them after the change", "time_zone", zone, TIME_ZONE
-            )
+            seen = f"{by_default}, so reconnect them after the change"
+            yield setting_obstacle(self._theirs, seen, "time_zone", zone, TIME_ZONE)._as_blocker()
         if events:
             statements = [f"SET time_zone = {literal(_fixed_zone(offsets) or zone)}"]
             statements += [self._rescheduled(*event) for event in events]
-            yield Obstacle.on_source(by_events, *statements, name=TIME_ZONE)
+            yield Blocker.on_source(by_events, *statements, name=TIME_ZONE)
 
     def _rescheduled(self, schema: str, name: str, definer: str) -> str:
         """Return a statement that repeats an event's schedule, and so gives it the time zone of the session."""
@@ -121,6 +127,9 @@ class Behavior:
         return f"ALTER DEFINER = {account} EVENT {event}{created[schedule.start() : schedule.end()]}"
 
     def settings(self, *, is_copied: bool) -> Iterator[Obstacle]:
+        yield from map(Obstacle._from_blocker, self._settings(is_copied=is_copied))
+
+    def _settings(self, *, is_copied: bool) -> Iterator[Blocker]:
         """Yield the settings that differ. Before the copy, that omits those which the load takes over by itself."""
         names = (*_COMPARED, *RESULTS) if is_copied else _COMPARED
         wanted = {name: self._theirs[name] for name in names if self._differs(name)}
@@ -134,7 +143,7 @@ class Behavior:
         for name, value in persisted.items():
             seen = f"only the source has {name}={value}"
             statement = f"SET PERSIST {name} = {literal(value)}"
-            yield Obstacle.on_members(seen, self.cluster, statement, cure="persist that value", name=SERVER_VARIABLES)
+            yield Blocker.on_members(seen, self.cluster, statement, cure="persist that value", name=SERVER_VARIABLES)
 
     def _differs(self, name: str) -> bool:
         theirs, ours = (each.get(name, "").replace("utf8mb3", "utf8") for each in (self._theirs, self._ours))
@@ -150,7 +159,7 @@ class Behavior:
             return zone
         return _fixed_zone(offsets)
 
-    def _set_config(self, wanted: dict[str, str]) -> Obstacle:
+    def _set_config(self, wanted: dict[str, str]) -> Blocker:
         settings = [f"{name}={value}" for name, value in wanted.items()]
         seen = f"only the source has {join_names(settings, 50)}"
         cluster = self.cluster.cluster
@@ -161,7 +170,7 @@ class Behavior:
             sql = "; ".join(f"ALTER TABLE {quoted(schema)}.{quoted(name)} FORCE" for schema, name in tables)
             action = f"Then rebuild the full-text indexes:\n{sql_command(cluster.namespace, primary.pod, sql)}"
             advice.append(manual(action, "An index keeps the stopwords with which it was built."))
-        return Obstacle.of(
+        return Blocker.of(
             seen, "when the copy exists, align the cluster with set-config", *advice, name=SERVER_VARIABLES
         )
 

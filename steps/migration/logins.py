@@ -15,6 +15,7 @@ from steps.core.errors import BadParameters
 from steps.core.parameters import Text
 from steps.core.report.text import join_names
 from steps.core.submission import submit
+from steps.migration._blocker import Blocker
 from steps.migration.accounts import Account, Accounts
 from steps.migration.obstacle import LOGINS, Obstacle
 
@@ -36,6 +37,10 @@ def parse_host_map(text: str) -> dict[str, str]:
 
 
 def login_obstacles(source: Connection, accounts: Accounts, move: Move, cluster: ClusterSnapshot) -> Iterator[Obstacle]:
+    yield from map(Obstacle._from_blocker, _login_blockers(source, accounts, move, cluster))
+
+
+def _login_blockers(source: Connection, accounts: Accounts, move: Move, cluster: ClusterSnapshot) -> Iterator[Blocker]:
     # Without Routers, the servers' addresses show which network the pods are in.
     routers = list(server_addresses(cluster.routers or cluster.servers).values())
     copied = [account for account in accounts.unlock if account in accounts.wanted]
@@ -48,7 +53,7 @@ def login_obstacles(source: Connection, accounts: Accounts, move: Move, cluster:
         if user in reachable or user in to_map:
             other = f"{user}@{reachable.get(user, _ANY_HOST)}"
             seen = f"through a Router, the clients of {user}@{host} would log in as {other}"
-            yield Obstacle.of(seen, "check that its password and privileges suit them", name=LOGINS)
+            yield Blocker.of(seen, "check that its password and privileges suit them", name=LOGINS)
         else:
             to_map[user] = accounts.origins.get(account, account)
     if to_map:
@@ -56,7 +61,7 @@ def login_obstacles(source: Connection, accounts: Accounts, move: Move, cluster:
     origins = {accounts.origins.get(account, account) for account in copied}
     for user, host, plugin, tls in query(source, _REQUIREMENTS):
         if (user, host) in origins:
-            yield from _requirement_obstacles((user, host), plugin, tls)
+            yield from _requirement_blockers((user, host), plugin, tls)
 
 
 def _admits_all(host: str, addresses: Collection[str]) -> bool:
@@ -70,27 +75,27 @@ def _admits_all(host: str, addresses: Collection[str]) -> bool:
     return "%" in host and all(re.fullmatch(pattern, each) for each in addresses)
 
 
-def _unreachable(accounts: Collection[Account], move: Move) -> Obstacle:
+def _unreachable(accounts: Collection[Account], move: Move) -> Blocker:
     names = ["@".join(account) for account in accounts]
     seen = f"the servers see a Router's address, so these accounts cannot log in: {join_names(names, 50)}"
     pairs = _as_parameter({**move.host_map, **dict.fromkeys(names, _ANY_HOST)})
     if HOST_MAP.problem(pairs):
-        return Obstacle.of(seen, "change their hosts with the parameter map-hosts of migrate-in", name=LOGINS)
+        return Blocker.of(seen, "change their hosts with the parameter map-hosts of migrate-in", name=LOGINS)
     why = f"Let {join_names(names)} log in from any host. The servers see only the address of a Router."
     advice = submit("migrate-in", why, cluster=move.cluster, source=move.secret, map_hosts=pairs)
-    return Obstacle.of(seen, f"run migrate-in with map-hosts={pairs}", advice, name=LOGINS)
+    return Blocker.of(seen, f"run migrate-in with map-hosts={pairs}", advice, name=LOGINS)
 
 
 def _as_parameter(hosts: Mapping[str, str]) -> str:
     return ",".join(f"{old}={new}" for old, new in hosts.items())
 
 
-def _requirement_obstacles(account: Account, plugin: str, tls: str) -> Iterator[Obstacle]:
+def _requirement_blockers(account: Account, plugin: str, tls: str) -> Iterator[Blocker]:
     name = "@".join(account)
     if plugin == "auth_socket":
         seen = f"{name} is identified by its Unix socket, which a Router does not pass on"
-        yield Obstacle.of(seen, "give it a password on the source", name=LOGINS)
+        yield Blocker.of(seen, "give it a password on the source", name=LOGINS)
     if tls in ("X509", "SPECIFIED"):
         seen = f"{name} requires a client certificate or a cipher, but a Router makes its own TLS connection"
         cure = "if its password is enough, run on the source"
-        yield Obstacle.on_source(seen, f"ALTER USER {sql_account(account)} REQUIRE SSL", cure=cure, name=LOGINS)
+        yield Blocker.on_source(seen, f"ALTER USER {sql_account(account)} REQUIRE SSL", cure=cure, name=LOGINS)

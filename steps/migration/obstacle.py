@@ -4,26 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 
-from steps.clients.kube.pods import name_of
-from steps.cluster.operator.accounts import sql_command
 from steps.cluster.waiting import ClusterSnapshot
-from steps.core.advice import Advice, manual
-from steps.core.report.text import capitalized, sentence
+from steps.core.advice import Advice
+from steps.migration._blocker import ON_SOURCE, Blocker, split_blockers
 
 FUNCTIONS = "functions"
 LOGINS = "logins"
 SERVER_VARIABLES = "settings"
 TIME_ZONE = "time-zone"
 """The names under which obstacles can be accepted."""
-ON_SOURCE = "run on the source"
 
 
 class Obstacle(str):
-    """The text of a refusal, with its cure as data.
-
-    Attributes:
-        name: The value of the parameter `accept` that overrides it, or empty if none does.
-    """
+    """A `Blocker` as a string, for the refusals of a plan and for released callers. Formatting it drops its cure."""
 
     __slots__ = ("advice", "name")
     name: str
@@ -31,23 +24,27 @@ class Obstacle(str):
 
     @classmethod
     def of(cls, seen: str, cure: str, *advice: Advice, name: str = "") -> Obstacle:
-        obstacle = cls(f"{seen}: {cure}")
-        obstacle.name = name
-        obstacle.advice = advice or [manual(sentence(cure), sentence(seen))]
-        return obstacle
+        return cls._from_blocker(Blocker.of(seen, cure, *advice, name=name))
 
     @classmethod
     def on_source(cls, seen: str, *statements: str, cure: str = ON_SOURCE, name: str = "") -> Obstacle:
         """Return an obstacle that statements on the source remove. They must run in one session."""
-        action = "\n".join([f"{capitalized(cure)}:", *(f"{each};" for each in statements)])
-        return cls.of(seen, f"{cure}: {'; '.join(statements)}", manual(action, sentence(seen)), name=name)
+        return cls._from_blocker(Blocker.on_source(seen, *statements, cure=cure, name=name))
 
     @classmethod
     def on_members(cls, seen: str, cluster: ClusterSnapshot, sql: str, *, cure: str, name: str) -> Obstacle:
         """Return an obstacle that SQL removes which does not replicate, and so must run on each member."""
-        commands = [sql_command(cluster.cluster.namespace, name_of(pod), sql) for pod in cluster.servers]
-        advice = manual("\n".join([f"{capitalized(cure)} on each member:", *commands]), sentence(seen))
-        return cls.of(seen, f"{cure} on each member", advice, name=name)
+        return cls._from_blocker(Blocker.on_members(seen, cluster, sql, cure=cure, name=name))
+
+    @classmethod
+    def _from_blocker(cls, blocker: Blocker) -> Obstacle:
+        obstacle = cls(blocker.text)
+        obstacle.name = blocker.name
+        obstacle.advice = blocker.advice
+        return obstacle
+
+    def _as_blocker(self) -> Blocker:
+        return Blocker(str(self), tuple(self.advice), self.name)
 
 
 def cures(reasons: Iterable[str]) -> list[Advice]:
@@ -56,13 +53,5 @@ def cures(reasons: Iterable[str]) -> list[Advice]:
 
 def split_accepted(obstacles: Iterable[Obstacle], accepted: Collection[str]) -> tuple[list[str], list[str]]:
     """Return the refusals for the obstacles that are not accepted, and a warning for each of the others."""
-    refusals: list[str] = []
-    warnings = []
-    for each in obstacles:
-        if each.name in accepted:
-            warnings.append(f"Accepted: {each}.")
-        else:
-            refusal = Obstacle(f"{each} (or set accept={each.name})")
-            refusal.name, refusal.advice = each.name, each.advice
-            refusals.append(refusal)
-    return refusals, warnings
+    unaccepted, warnings = split_blockers([each._as_blocker() for each in obstacles], accepted)
+    return [Obstacle._from_blocker(each) for each in unaccepted], warnings

@@ -32,14 +32,15 @@ from steps.core.polling import poll
 from steps.core.report.text import wrapped
 from steps.core.termination import fail_on_sigterm
 from steps.core.threads import map_in_threads
+from steps.migration._blocker import Blocker, split_blockers
 from steps.migration._table_locks import locking_sessions, wait_for_table_locks
 from steps.migration.accounts import Accounts, choose_accounts, copy_accounts, with_lock
 from steps.migration.behavior import Behavior
 from steps.migration.channel import Channel, open_channel
 from steps.migration.definitions import differences_of
 from steps.migration.ending import freeze, open_cluster, settle
-from steps.migration.logins import login_obstacles
-from steps.migration.obstacle import FUNCTIONS, LOGINS, SERVER_VARIABLES, TIME_ZONE, Obstacle, cures, split_accepted
+from steps.migration.logins import _login_blockers
+from steps.migration.obstacle import FUNCTIONS, LOGINS, SERVER_VARIABLES, TIME_ZONE, Obstacle, cures
 from steps.migration.other_writers import can_freeze, exempt_obstacles, find_other_writers
 from steps.migration.source import COUNTER, Schemas, SourceServer, read_position
 from steps.migration.table_cures import unfit_table
@@ -193,11 +194,11 @@ class _CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
         with self.source.session() as source:
             accounts = choose_accounts(source, channel.connection, found.move)
             others = find_other_writers(source, self.options.accepted_users)
-            obstacles = [*login_obstacles(source, accounts, found.move, self.snapshot)]
-            obstacles += self._behavior_obstacles(source, found.move)
-            unaccepted, accepted = split_accepted(obstacles, self._accepted())
+            blockers = [*_login_blockers(source, accounts, found.move, self.snapshot)]
+            blockers += self._behavior_blockers(source, found.move)
+            unaccepted, accepted = split_blockers(blockers, self._accepted())
             exempt = exempt_obstacles(source, accounts, self.options.accepted_users)
-            refusals = [*accounts.obstacles, *others.obstacles, *exempt, *unaccepted]
+            refusals = [*accounts.obstacles, *others.obstacles, *exempt, *map(Obstacle._from_blocker, unaccepted)]
             instruction = self._instruction(source)
         found = replace(found, accounts=accounts, instruction=instruction, accepted=[*accepted, *others.unchecked])
         warnings = list(filter(None, [instruction, *found.accepted, *accounts.describe()]))
@@ -222,14 +223,15 @@ class _CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
             seconds=self.options.wait_seconds + 3600,
         )
 
-    def _behavior_obstacles(self, source: Connection, move: Move) -> list[Obstacle]:
+    def _behavior_blockers(self, source: Connection, move: Move) -> list[Blocker]:
         """Check every ONLINE member, because functions and settings are not replicated."""
-        obstacles: list[Obstacle] = []
+        blockers: list[Blocker] = []
         for member in (each for each in self.snapshot.topology.members if each.state == "ONLINE"):
             with Target(member.address, self.credentials).session() as connection:
                 behavior = Behavior(source, connection, Schemas.of(move), self.snapshot)
-                obstacles += [*behavior.functions(), *behavior.system_time_zone(), *behavior.settings(is_copied=True)]
-        return list(dict.fromkeys(obstacles))
+                blockers += [*behavior._functions(), *behavior._system_time_zone()]
+                blockers += behavior._settings(is_copied=True)
+        return list(dict.fromkeys(blockers))
 
     def _instruction(self, source: Connection) -> str:
         """Return what a person must do to make the source read-only, or an empty string if the step can do it."""

@@ -13,10 +13,11 @@ from steps.cluster.waiting import ClusterSnapshot
 from steps.core.advice import Advice, Risk
 from steps.core.report.text import join_names
 from steps.core.submission import submit
+from steps.migration._blocker import split_blockers
 from steps.migration.accounts import Accounts
 from steps.migration.behavior import Behavior
-from steps.migration.logins import login_obstacles
-from steps.migration.obstacle import cures, split_accepted
+from steps.migration.logins import _login_blockers
+from steps.migration.obstacle import Obstacle
 from steps.migration.other_writers import exempt_obstacles, find_other_writers
 from steps.migration.source import Schemas
 from steps.runbooks.migrate_in.runbook import RUNBOOK
@@ -68,19 +69,20 @@ class Review:
     def check_behavior(self, accepted: Collection[str]) -> None:
         """Refuse what would spoil a new copy, and warn about what can be cured until the cut-over."""
         behavior = Behavior(self.source, self.target, Schemas.of(self.move), self.cluster)
-        urgent = [*behavior.functions(), *behavior.system_time_zone()]
-        later = [*login_obstacles(self.source, self.accounts, self.move, self.cluster)]
-        later += behavior.settings(is_copied=not self.is_new)
+        urgent = [*behavior._functions(), *behavior._system_time_zone()]
+        later = [*_login_blockers(self.source, self.accounts, self.move, self.cluster)]
+        later += behavior._settings(is_copied=not self.is_new)
         if self.is_new:
-            refusals, warnings = split_accepted(urgent, accepted)
-            self.refusals += refusals
+            unaccepted, warnings = split_blockers(urgent, accepted)
+            self.refusals += map(Obstacle._from_blocker, unaccepted)
             self.warnings += warnings
         else:
             later += urgent
         start = "cut-over will refuse while" if self.follows else "The applications may fail, because"
-        self.warnings += [f"{start} {each}." for each in later]
+        self.warnings += [f"{start} {each.text}." for each in later]
+        cures = [advice for each in later for advice in each.advice]
         # A move that has ended cannot copy its accounts again.
-        self.later_cures += [each for each in cures(later) if self.follows or each.runbook != RUNBOOK.name]
+        self.later_cures += [each for each in cures if self.follows or each.runbook != RUNBOOK.name]
 
     def check_other_writers(self) -> None:
         others = find_other_writers(self.source)
