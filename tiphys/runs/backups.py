@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
@@ -94,11 +93,9 @@ def base_lines(backups: Sequence[Backup]) -> list[str]:
 
 
 def _short_reason(decision: Decision) -> str:
-    reason = decision.reasons[0].removeprefix("the ").removesuffix(" that has not failed verification")
-    for long, short in {"verified with ": "", "daily": "day", "weekly": "week", "monthly": "month"}.items():
-        reason = reason.replace(long, short)
-    reason = re.sub(r"^base of .*", "needed base", reason).replace("newest that does not need the newest base", "spare")
-    return reason if decision.keep else "not kept"
+    if not decision.keep:
+        return "not kept"
+    return decision.label or decision.reasons[0]
 
 
 def _short_verification(verification: Verification | None, at: datetime) -> str:

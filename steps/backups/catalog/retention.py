@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field, fields, replace
 from datetime import UTC, datetime, timedelta
-from typing import Any
+from typing import Any, NamedTuple
 
 from steps.core.errors import BadParameters
 from steps.core.report.text import join_names
@@ -137,11 +137,22 @@ class Candidate:
 
 @dataclass(frozen=True)
 class Decision:
-    """Whether a backup is kept, and the reasons."""
+    """Whether a backup is kept, and the reasons. `label` is a short form of the first reason to keep it."""
 
     name: str
     keep: bool
     reasons: tuple[str, ...]
+    label: str = field(default="", compare=False)
+
+
+class _Reason(NamedTuple):
+    text: str
+    label: str = ""
+    """A short form for tables, if the text is too long."""
+
+
+def _keep(name: str, *reasons: _Reason) -> Decision:
+    return Decision(name, True, tuple(each.text for each in reasons), reasons[0].label)
 
 
 def decide(candidates: Sequence[Candidate], rules: RetentionRules, now: datetime) -> list[Decision]:
@@ -192,13 +203,11 @@ def _decide(ordered: Sequence[Candidate], rules: RetentionRules, now: datetime) 
     decisions = []
     for candidate in ordered:
         if candidate.name in protected:
-            decisions.append(
-                Decision(candidate.name, True, (*protected[candidate.name], *kept.get(candidate.name, ())))
-            )
+            decisions.append(_keep(candidate.name, *protected[candidate.name], *kept.get(candidate.name, ())))
         elif candidate.name in removed:
             decisions.append(Decision(candidate.name, False, (removed[candidate.name],)))
         else:
-            decisions.append(Decision(candidate.name, True, kept[candidate.name]))
+            decisions.append(_keep(candidate.name, *kept[candidate.name]))
     decisions = _with_bases(ordered, decisions)
     with_spare = _with_bases(ordered, _with_spare(ordered, decisions))
     return with_spare if _fits_limits(ordered, decisions, with_spare, rules, now) else decisions
@@ -211,7 +220,7 @@ def _with_bases(ordered: Sequence[Candidate], decisions: Sequence[Decision]) -> 
         if decision.keep and candidate.base in dependents:
             dependents[candidate.base].append(candidate.name)
     return [
-        Decision(each.name, True, (f"base of {join_names(dependents[each.name], 3)}",))
+        _keep(each.name, _Reason(f"base of {join_names(dependents[each.name], 3)}", "needed base"))
         if dependents[each.name] and not each.keep
         else each
         for each in decisions
@@ -223,8 +232,8 @@ def _with_spare(ordered: Sequence[Candidate], decisions: Sequence[Decision]) -> 
     newest_base = next((each.name for each in ordered if each.is_base), None)
     independent = (each for each in ordered if newest_base and newest_base not in (each.name, each.base))
     spare = next((each.name for each in independent if each.verdict != "FAIL"), None)
-    reason = "the newest that does not need the newest base"
-    return [Decision(spare, True, (reason,)) if each.name == spare and not each.keep else each for each in decisions]
+    reason = _Reason("the newest that does not need the newest base", "spare")
+    return [_keep(spare, reason) if each.name == spare and not each.keep else each for each in decisions]
 
 
 def _fits_limits(
@@ -241,20 +250,19 @@ def _fits_limits(
     return not (rules.max_age_days and is_too_old) and not (rules.max_count and are_too_many)
 
 
-def _never_removed(ordered: Sequence[Candidate]) -> dict[str, tuple[str, ...]]:
-    reasons: dict[str, tuple[str, ...]] = {}
+def _never_removed(ordered: Sequence[Candidate]) -> dict[str, tuple[_Reason, ...]]:
+    reasons: dict[str, tuple[_Reason, ...]] = {}
 
-    def add(candidate: Candidate | None, reason: str) -> None:
+    def add(candidate: Candidate | None, text: str, label: str = "") -> None:
         if candidate is not None:
-            reasons[candidate.name] = (*reasons.get(candidate.name, ()), reason)
+            reasons[candidate.name] = (*reasons.get(candidate.name, ()), _Reason(text, label))
 
-    add(next(iter(ordered), None), "the newest")
-    add(
-        next((candidate for candidate in ordered if candidate.verdict == "PASS"), None), "the newest verified with PASS"
-    )
+    add(next(iter(ordered), None), "the newest", "newest")
+    passed = next((candidate for candidate in ordered if candidate.verdict == "PASS"), None)
+    add(passed, "the newest verified with PASS", "newest PASS")
     good = next((candidate for candidate in ordered if candidate.verdict != "FAIL"), None)
     if good is not None and good.name not in reasons:
-        add(good, "the newest that has not failed verification")
+        add(good, "the newest that has not failed verification", "newest")
     for candidate in ordered:
         if candidate.read:
             add(candidate, "being read")
@@ -263,20 +271,20 @@ def _never_removed(ordered: Sequence[Candidate]) -> dict[str, tuple[str, ...]]:
     return reasons
 
 
-def _apply_rules(ordered: Sequence[Candidate], rules: RetentionRules) -> dict[str, tuple[str, ...]]:
+def _apply_rules(ordered: Sequence[Candidate], rules: RetentionRules) -> dict[str, tuple[_Reason, ...]]:
     """Return the backups that the rules keep, each with the matching rules. If no rule is set, all are kept."""
-    kept: dict[str, tuple[str, ...]] = {}
+    kept: dict[str, tuple[_Reason, ...]] = {}
     if not (rules.keep_last or rules.keep_hourly or rules.keep_daily or rules.keep_weekly or rules.keep_monthly):
-        return {candidate.name: ("no rule is set",) for candidate in ordered}
+        return {candidate.name: (_Reason("no rule is set"),) for candidate in ordered}
     for number, candidate in enumerate(ordered[: rules.keep_last], 1):
-        kept[candidate.name] = (f"last {number} of {rules.keep_last}",)
-    periodic_rules: list[tuple[str, int, Callable[[datetime], Hashable]]] = [
-        ("hourly", rules.keep_hourly, lambda at: f"{at:%Y-%m-%d %H}:00"),
-        ("daily", rules.keep_daily, lambda at: f"{at:%Y-%m-%d}"),
-        ("weekly", rules.keep_weekly, lambda at: f"{at:%G-W%V}"),
-        ("monthly", rules.keep_monthly, lambda at: f"{at:%Y-%m}"),
+        kept[candidate.name] = (_Reason(f"last {number} of {rules.keep_last}"),)
+    periodic_rules: list[tuple[str, str, int, Callable[[datetime], Hashable]]] = [
+        ("hourly", "hourly", rules.keep_hourly, lambda at: f"{at:%Y-%m-%d %H}:00"),
+        ("daily", "day", rules.keep_daily, lambda at: f"{at:%Y-%m-%d}"),
+        ("weekly", "week", rules.keep_weekly, lambda at: f"{at:%G-W%V}"),
+        ("monthly", "month", rules.keep_monthly, lambda at: f"{at:%Y-%m}"),
     ]
-    for rule, count, period in periodic_rules:
+    for rule, label, count, period in periodic_rules:
         seen: set[Hashable] = set()
         for candidate in ordered:
             period_name = period(candidate.moment.astimezone(UTC))
@@ -285,5 +293,6 @@ def _apply_rules(ordered: Sequence[Candidate], rules: RetentionRules) -> dict[st
             if len(seen) == count:
                 break
             seen.add(period_name)
-            kept[candidate.name] = (*kept.get(candidate.name, ()), f"{rule} {period_name}")
+            reason = _Reason(f"{rule} {period_name}", f"{label} {period_name}")
+            kept[candidate.name] = (*kept.get(candidate.name, ()), reason)
     return kept

@@ -140,6 +140,7 @@ def test_default_rules_applied_to_a_year_of_daily_backups() -> None:
     assert retained[0].reasons[-4:] == ("last 1 of 3", "daily 2026-11-21", "weekly 2026-W47", "monthly 2026-11")
     assert retained[6].reasons == ("daily 2026-11-15", "weekly 2026-W46")
     assert retained[-1].reasons == ("monthly 2026-06",)
+    assert [retained[at].label for at in (0, 6, -1)] == ["newest", "day 2026-11-15", "month 2026-06"]
 
 
 def test_failed_backup_does_not_displace_a_good_one() -> None:
