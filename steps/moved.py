@@ -161,7 +161,7 @@ def _defining_class(cls: type, *names: str) -> type:
     return next(base for base in cls.__mro__ if not vars(base).keys().isdisjoint(names))
 
 
-def _apply_changes(module: ModuleType, lines: dict[str, str]) -> None:
+def _apply_changes(module: ModuleType, lines: dict[str, str]) -> None:  # noqa: C901
     """Add backward-compatible member names, keyword arguments and signatures to a module's classes and functions."""
     members: dict[str, dict[str, str]] = {}
     keywords: dict[str, dict[str, str]] = {}

@@ -7,7 +7,7 @@ REPLICA_SIDE_DISABLED for both (``Event_parse_data::check_originator_id`` in ``s
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from steps.clients.mysql.connection import (
@@ -117,6 +117,19 @@ def read_group_events(
             statuses.get(event.version, set()).add(event.status)
             if event.status == ENABLED and member in writers:
                 running.add(event.version)
+    return _classify(primary, events, statuses, running, recorded, has_source=has_source)
+
+
+def _classify(
+    primary: Member,
+    events: Sequence[Event],
+    statuses: Mapping[str, set[str]],
+    running: Collection[str],
+    recorded: Collection[str],
+    *,
+    has_source: bool,
+) -> GroupEvents:
+    """Sort the primary's events by their intended status. The other arguments identify an event by its version."""
     groups: dict[str, list[Event]] = {"running": [], "stopped": [], "disabled": [], "unknown": []}
     for event in events:
         # A one-time event that was due may have run since it was recorded.
