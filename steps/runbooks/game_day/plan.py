@@ -32,6 +32,8 @@ NOT_COMPARED = (
     "max-write-downtime-seconds",
     "max-lost-writes",
     "max-app-downtime-seconds",
+    "transaction-seconds",
+    "accept",
     "steady-seconds",
     "settle-seconds",
     "timeout-seconds",
