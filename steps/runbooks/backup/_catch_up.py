@@ -7,12 +7,12 @@ from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 
 from steps.backups.binlogs._first_commit import first_commit
-from steps.backups.binlogs.commits import latest_commit
+from steps.backups.binlogs.commits import read_commits
 from steps.backups.binlogs.members import read_logs
 from steps.backups.catalog._data_time import Freshness
 from steps.backups.dumping.snapshot import ServerBusy
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
-from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import ANSWER_SECONDS, executed
 from steps.cluster._activity.read import read_member
 from steps.cluster.topology import Member, Topology
@@ -155,5 +155,7 @@ class CatchUp:
             # The primary may have purged that transaction. Members commit in order, so the last applied one is older.
             with suppress(StepError):
                 for own_log in read_logs({pod: member.address}, self._credentials):
-                    found = latest_commit(own_log, self._credentials, held)
+                    # Each primary takes its own block of GTIDs, so the last transaction need not have the highest.
+                    ends = GtidSet.of(Gtid(own_log.group, last) for _, last in held.parts.get(own_log.group, ()))
+                    found = max(read_commits(own_log, self._credentials, ends).values(), default=None)
         return (found or _UNKNOWN_TIME).replace(microsecond=0)
