@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from concurrent.futures import wait
 from contextlib import closing, contextmanager, suppress
 
 import mysql.connector
@@ -17,6 +18,7 @@ USERS = ("app", "mysqlrouter")
 class Sessions:
     def __init__(self):
         self._open = []
+        self._running = []
 
     def hold(self, server, *statements, user="app", **options):
         """Run statements in the schema `busy`, and return the connection, which stays open."""
@@ -31,17 +33,21 @@ class Sessions:
         """Start a statement that does not return at once. Return its session's ID and its future."""
         connection = self.hold(server)
         result = start_daemon(lambda: query(connection, statement))
+        self._running.append(result)
         running = "SELECT 1 FROM performance_schema.processlist WHERE id = %s AND info = %s"
         with closing(server.connect()) as root:
             eventually(lambda: query(root, running, [connection.connection_id, statement]))
         return connection.connection_id, result
 
     def end(self):
-        while self._open:
-            server, connection = self._open.pop()
+        for server, connection in reversed(self._open):
             with closing(server.connect()) as root, suppress(mysql.connector.Error):
                 query(root, f"KILL {connection.connection_id}")
-            connection._socket.close_connection()  # `close` would wait for a statement that another thread runs.
+        # A thread that reads from a closed socket could take data from the next one with the same descriptor.
+        wait(self._running, 120)
+        for _, connection in self._open:
+            connection._socket.close_connection()  # The driver's `close` leaks a socket that the server has closed.
+        self._open.clear()
 
 
 @contextmanager

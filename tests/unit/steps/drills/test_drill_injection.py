@@ -106,7 +106,9 @@ def test_switch_interval_is_restored_if_the_drill_fails(monkeypatch: pytest.Monk
     for name in (*checks, *queries, "GroupSampler", "Heartbeat", "KillSwitch", "Drill._make_ledger"):
         monkeypatch.setattr(f"steps.drills.run.{name}", MagicMock())
     before, during = sys.getswitchinterval(), []
-    drill = Drill(facts(), MagicMock(), MagicMock(), DrillParameters(timeout_seconds=60.0))
+    drill = Drill(
+        facts(), FaultContext(MagicMock(), "demo", MagicMock()), MagicMock(), DrillParameters(timeout_seconds=60.0)
+    )
     monkeypatch.setattr(drill, "_wait_until_steady", lambda: during.append(sys.getswitchinterval()))
     monkeypatch.setattr(drill, "_inject_and_watch", MagicMock())
     monkeypatch.setattr(drill, "_finish", MagicMock(side_effect=Temporary("no answer")))
