@@ -26,7 +26,7 @@ from steps.cluster.work_tables import remove_leftovers
 from steps.core.declare import step, target_options
 from steps.core.errors import StepError
 from steps.core.log import log
-from steps.core.runbook import lock_owner
+from steps.core.runbook import Declaration, Disruption, lock_owner
 from steps.drills import options
 from steps.drills.faults.drain.permissions import CordonNotRemoved
 from steps.drills.faults.rollback import revert_fault
@@ -97,7 +97,7 @@ def _revert_changes(kube: Kube, name: str, lock: ClusterLock) -> None:
     runbook = lock_owner(lock.operation)
     # A corrupt journal entry has no cluster name.
     moves_primary = bool(name) and (runbook is None or runbook.moves_primary)
-    if moves_primary:
+    if moves_primary and _may_have_switched(runbook, lock):
         wait_for_group_action(kube, name)
     with (
         guarding_joins(kube, name) if runbook is None or runbook.joins_members else nullcontext(),
@@ -109,6 +109,15 @@ def _revert_changes(kube: Kube, name: str, lock: ClusterLock) -> None:
             revert_fault(kube, name, lock)  # A program may have added its own fault to the registry.
         elif runbook.rollback:
             resolve_name(runbook.rollback)(kube, name, lock)
+
+
+def _may_have_switched(runbook: Declaration | None, lock: ClusterLock) -> bool:
+    """Return whether a run can have started a switch. A freeze or a repair must be reverted without waiting for one."""
+    if runbook is None:
+        return True
+    if lock.operation in runbook.faults:
+        return runbook.faults[lock.operation] in (Disruption.SWITCH, Disruption.RESTART)
+    return "data" not in runbook.changes
 
 
 def clear_ledger(kube: Kube, cluster: Cluster, runs: Collection[str], *, seconds: float = 0.0) -> list[str]:
