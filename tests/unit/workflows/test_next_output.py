@@ -25,11 +25,12 @@ def test_every_runbook_exports_next_and_no_rollback_overwrites_it():
         assert exporting - {"tiphys-notify"} and not exporting & {"drill-undo", "verify-remove"}, name
 
 
-@pytest.mark.parametrize("end", [End(137), End(143, deleted=True)])
-def test_run_whose_pod_was_killed_advises_a_check(end):
+@pytest.mark.parametrize(("end", "cause"), [(End(137), "Exit code 137."), (End(143, deleted=True), "pod deleted")])
+def test_run_whose_pod_was_killed_advises_a_check(end, cause):
     run = play("backup", {"backup": end}).wait(60).wait(60).wait(60).wait(60)
     assert run.phase in ("Failed", "Error")
-    assert next_of(run.workflow) == advice.loads(outputs_of(run.workflow)["next"]) == [advice.check_cluster("demo")]
+    assert advice.loads(outputs_of(run.workflow)["next"]) == [advice.check_cluster("demo")]
+    assert next_of(run.workflow) == [advice.check_cluster("demo", f"backup: {cause}")]
 
 
 def test_terminal_and_notification_show_the_command_of_a_refusal():

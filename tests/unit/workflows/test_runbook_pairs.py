@@ -238,4 +238,6 @@ def test_webhook_parameters_are_the_released_ones() -> None:
     expected: dict[str, Any] = {name: parameters for name, *parameters in map(str.split, lines)}
     expected["restore"].append("dry-run")
     expected["switch-primary"].append("off-node")
+    for drill in ("failover-drill", "node-drain-drill"):
+        expected[drill].append("max-app-downtime-seconds")
     assert {each.name: [parameter.name for parameter in each.parameters] for each in triggerable()} == expected
