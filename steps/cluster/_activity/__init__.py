@@ -1,1 +1,1 @@
-"""What the sessions of a cluster are doing: their transactions, their locks, and who waits for whom."""
+"""The transactions, locks and lock waits of a cluster's sessions."""

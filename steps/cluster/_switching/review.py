@@ -1,4 +1,4 @@
-"""What a plan says about the sessions that are in the way of its switch. An approval does not depend on them."""
+"""A plan's warnings and refusals for the sessions in the way of its switch. An approval does not depend on them."""
 
 from __future__ import annotations
 

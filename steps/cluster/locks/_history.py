@@ -1,4 +1,4 @@
-"""What the attempts of a run have done and measured, so that its result is complete even if a pod was killed.
+"""The actions and measurements of a run's attempts, which complete its result if a pod was killed.
 
 It has its own annotation, because a rollback compares its copy of the cluster lock with the stored one.
 """
