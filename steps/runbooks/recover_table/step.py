@@ -38,7 +38,7 @@ from steps.backups.swap.catalog import Attached, read_catalog
 from steps.clients.mysql.name_pattern import PATTERNS, split_patterns
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
-from steps.cluster.client import Kube
+from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.hold import hold_lock, lock_refusals
 from steps.cluster.migration.record import require_no_move
@@ -333,7 +333,7 @@ def _recover_on_scratch(
             drop_unfinished(find_primary(kube, cluster), workflow)
         dump.write(scratch, cluster, request)
         if dump.is_local:
-            kube.annotate(client.CLUSTERS, name, {LOCAL_DUMP: "true"})
+            kube.annotate(CLUSTERS, name, {LOCAL_DUMP: "true"})
     return Transfer(request, plan, backup, scratch, dump)
 
 

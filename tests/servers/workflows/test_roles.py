@@ -69,6 +69,8 @@ ACCOUNTS_BY_MODULE = {
     "backups/catalog/foreign_dumps.py": [RUNBOOKS],
     "runbooks/restore/step.py": [RUNBOOKS, VERIFICATIONS, REAP],
     "runbooks/recover_table/cleanup.py": [VERIFICATIONS, REAP],
+    "runbooks/recover_table/_interruptions.py": [VERIFICATIONS, REAP],
+    "cluster/_switching/routers.py": [RUNBOOKS, DRAINS],
     "backups/scratch/load.py": [VERIFICATIONS],
     "backups/recovery/source_cluster.py": [RUNBOOKS, VERIFICATIONS],
     "backups/loading/stranded_servers.py": [RUNBOOKS, VERIFICATIONS, REAP],
@@ -181,6 +183,12 @@ ACCOUNTS_BY_MODULE["cluster/locks/queue.py"] = [
     each.account for each in declarations().values() if {each.lock.run, each.lock.work} & {BACKUP.run, REPAIR.run}
 ]
 ACCOUNTS_BY_MODULE["orchestration/frame/change.py"] = [each.account for each in declarations().values() if each.changes]
+SWITCHING = [REAP, *(each.account for each in declarations().values() if each.moves_primary)]
+ACCOUNTS_BY_MODULE["cluster/_switching/pending.py"] = SWITCHING
+ACCOUNTS_BY_MODULE["cluster/locks/_history.py"] = [
+    *SWITCHING,
+    *(each.account for each in declarations().values() if each.cluster_lock),
+]
 
 VARIABLES = {
     ("backups/catalog/foreign_dumps", "PLURAL"): ["mysqlbackups"],
