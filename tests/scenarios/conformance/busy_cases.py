@@ -76,8 +76,17 @@ def drill(fault, leaving=no_member):
 
 
 def drain(switchover_first):
-    parameters = {"switchover-first": switchover_first, "hold-seconds": 1, **QUICK_DRILL}
-    return usual("node-drain-drill", parameters, members_on_primary_node)
+    def case(runs):
+        leaving = members_on_primary_node(runs.subject)
+        with runs.beside_application(leaving):
+            done = runs.run(
+                "node-drain-drill", {"switchover-first": switchover_first, "hold-seconds": 1, **QUICK_DRILL}
+            )
+            # After the drain, `spread-members` evicts a secondary that shares a node.
+            moves = [line for line in runs.platform.logs(done).splitlines() if "member-moved" in line]
+            leaving += [pod for pod in all_members(runs.subject) if any(pod in move for move in moves)]
+
+    return case
 
 
 def checked_backup(runs, method="tiphys"):
@@ -100,6 +109,15 @@ def checked_backup(runs, method="tiphys"):
 def backup(runs, method):
     with runs.beside_application(opening=BLOCKED_SECONDARIES):
         checked_backup(runs, method)
+
+
+def operator_backup(runs):
+    """Back up without the key. The operator cannot encrypt, so its method is refused if there is one."""
+    kube = runs.subject.kube
+    secret = kube.get("secrets", "tiphys-backup-key") | {"metadata": {"name": "tiphys-backup-key"}}
+    kube.delete("secrets", name_of(secret))
+    runs.cleanup.callback(kube.create, "secrets", secret)
+    backup(runs, "operator")
 
 
 def verify_backup(runs):
@@ -189,7 +207,7 @@ MEASURING = {
 """The slow cases that report a downtime. A seed that has none of them switches the primary."""
 SPECIAL = {
     "backup": partial(backup, method="tiphys"),
-    "backup:operator": partial(backup, method="operator"),
+    "backup:operator": operator_backup,
     "backup:physical": partial(backup, method="physical"),
     "backup+restore": restore,
     "backup+archive-binlogs+schedule-binlogs-once+verify-backup": verify_backup,
