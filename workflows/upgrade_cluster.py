@@ -7,6 +7,7 @@ from hera.workflows import Steps, WorkflowTemplate
 from steps.runbooks.backup.step import backup
 from steps.runbooks.upgrade_cluster.step import check_upgrade, upgrade_cluster
 from workflows.building.containers import call, container
+from workflows.building.forms import grouped
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MEASURING, MOVING
 
@@ -25,6 +26,7 @@ cluster, pause its sync and set `sync-paused`, because reverting the version can
 
 PROCEEDS = "{{steps.check-upgrade.outputs.parameters.goes-on}} == true"
 NEEDS_BACKUP = "{{steps.check-upgrade.outputs.parameters.needs-backup}} == true"
+_LAST_PARAMETERS = {"Switchover": ("transaction-seconds",)}
 
 
 def build() -> WorkflowTemplate:
@@ -34,7 +36,7 @@ def build() -> WorkflowTemplate:
         title="Upgrade cluster",
         summary="Upgrades MySQL, one server at a time.",
         description=DESCRIPTION,
-        parameters=workflow_parameters([check_upgrade, upgrade_cluster]),
+        parameters=grouped(workflow_parameters([check_upgrade, upgrade_cluster]), _LAST_PARAMETERS),
         entrypoint="upgrade",
     ) as template:
         check_container = container(check_upgrade, s3=True, s3_needed=False)

@@ -11,9 +11,8 @@ from collections.abc import Iterable, Mapping
 from hera.workflows.models import Parameter
 
 DRILL = {
-    "Switchover": ("transaction-seconds", "accept"),
     "Application": ("app-url", "app-verify-tls"),
-    "Budget": ("max-write-downtime-seconds", "max-lost-writes", "max-app-downtime-seconds"),
+    "Budget": ("max-write-downtime-seconds", "max-lost-writes"),
     "Measuring": (
         "steady-seconds",
         "settle-seconds",
@@ -24,8 +23,10 @@ DRILL = {
         "keep-ledger",
     ),
     "Abort": ("abort-no-quorum-seconds", "abort-no-primary-seconds", "abort-write-downtime-seconds"),
+    "Switchover": ("transaction-seconds", "accept"),
+    "Verdict": ("max-app-downtime-seconds",),
 }
-"""The parameter groups on a drill's submit form."""
+"""The parameter groups on a drill's submit form. Add new parameters last, so that the others keep their positions."""
 
 
 def grouped(parameters: Iterable[Parameter], groups: Mapping[str, Iterable[str]]) -> list[Parameter]:

@@ -33,7 +33,6 @@ data:
     {"name": "hold-seconds", "default": "30", "kind": "number", "minimum": 1, "maximum": 120}
     {"name": "max-write-downtime-seconds", "default": "30", "kind": "number", "minimum": 0, "maximum": 3600}
     {"name": "max-lost-writes", "default": "0", "kind": "integer", "minimum": 0}
-    {"name": "max-app-downtime-seconds", "default": "", "kind": "number", "minimum": 0, "maximum": 3600}
     {"name": "steady-seconds", "default": "3", "kind": "number", "minimum": 1, "maximum": 600}
     {"name": "settle-seconds", "default": "2", "kind": "number", "minimum": 0, "maximum": 600}
     {"name": "timeout-seconds", "default": "0", "kind": "number", "minimum": 0, "maximum": 3600}
@@ -41,6 +40,7 @@ data:
     {"name": "writers", "default": "4", "kind": "integer", "minimum": 1, "maximum": 32}
     {"name": "readers", "default": "2", "kind": "integer", "minimum": 0, "maximum": 32}
     {"name": "keep-ledger", "default": "false", "enum": ["true", "false"], "kind": "boolean"}
+    {"name": "max-app-downtime-seconds", "default": "", "kind": "number", "minimum": 0, "maximum": 3600}
   game-day: |
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "drills", "default": "switchover, router-kill, crash", "kind": "text", "text": {"name": "names of faults, without parameters", "alphabet": "a-z, -", "max_length": 400, "first": "a-z", "last": "a-z", "form": "drills", "example": ""}}
@@ -67,7 +67,6 @@ data:
     {"name": "spread-members", "default": "true", "enum": ["true", "false"], "kind": "boolean"}
     {"name": "max-write-downtime-seconds", "default": "30", "kind": "number", "minimum": 0, "maximum": 3600}
     {"name": "max-lost-writes", "default": "0", "kind": "integer", "minimum": 0}
-    {"name": "max-app-downtime-seconds", "default": "", "kind": "number", "minimum": 0, "maximum": 3600}
     {"name": "steady-seconds", "default": "3", "kind": "number", "minimum": 1, "maximum": 600}
     {"name": "settle-seconds", "default": "2", "kind": "number", "minimum": 0, "maximum": 600}
     {"name": "timeout-seconds", "default": "0", "kind": "number", "minimum": 0, "maximum": 3600}
@@ -75,6 +74,7 @@ data:
     {"name": "writers", "default": "4", "kind": "integer", "minimum": 1, "maximum": 32}
     {"name": "readers", "default": "2", "kind": "integer", "minimum": 0, "maximum": 32}
     {"name": "keep-ledger", "default": "false", "enum": ["true", "false"], "kind": "boolean"}
+    {"name": "max-app-downtime-seconds", "default": "", "kind": "number", "minimum": 0, "maximum": 3600}
   prune-backups: |
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "dry-run", "default": "true", "enum": ["true", "false"], "kind": "boolean"}

@@ -88,12 +88,6 @@ spec:
           - "true"
           - "false"
         value: "true"
-      - name: transaction-seconds
-        description: 'Switchover: seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.'
-        value: "20"
-      - name: accept
-        description: 'Switchover: losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
-        value: ''
       - name: app-url
         description: 'Application: HTTP or HTTPS URL of an application that uses the cluster. It is requested up to ten times per second to measure application downtime. If empty, the cluster''s tiphys.dev/app-url annotation is used, if present.'
         value: ''
@@ -109,9 +103,6 @@ spec:
       - name: max-lost-writes
         description: 'Budget: lost write budget. The drill fails if more acknowledged writes than this are lost.'
         value: "0"
-      - name: max-app-downtime-seconds
-        description: 'Budget: application downtime budget. The drill fails if the application at app-url is unavailable for longer than this many seconds, or is still unavailable at the end. If empty, the application does not affect the verdict.'
-        value: ''
       - name: steady-seconds
         description: 'Measuring: seconds for which all writes and reads must succeed before the fault is injected.'
         value: "3"
@@ -145,6 +136,15 @@ spec:
       - name: abort-write-downtime-seconds
         description: 'Abort: abort the drill if no write is acknowledged for this many seconds. 0 means four times max-write-downtime-seconds but at least 120 s, or no limit if the fault is an outage.'
         value: "0"
+      - name: transaction-seconds
+        description: 'Switchover: seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.'
+        value: "20"
+      - name: accept
+        description: 'Switchover: losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
+        value: ''
+      - name: max-app-downtime-seconds
+        description: 'Verdict: application downtime budget. The drill fails if the application at app-url is unavailable for longer than this many seconds, or is still unavailable at the end. If empty, the application does not affect the verdict.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: node-drain-drill

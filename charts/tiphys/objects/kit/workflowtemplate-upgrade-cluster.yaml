@@ -64,12 +64,12 @@ spec:
           - "true"
           - "false"
         value: "false"
-      - name: transaction-seconds
-        description: Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.
-        value: "20"
       - name: member-timeout-seconds
         description: Timeout in seconds for one member to shut down, start and catch up. 0 means the pod's grace period plus 600 s.
         value: "0"
+      - name: transaction-seconds
+        description: 'Switchover: seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.'
+        value: "20"
   artifactGC:
     strategy: Never
   entrypoint: upgrade
