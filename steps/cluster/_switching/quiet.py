@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from steps.clients.mysql.connection import Connection, kill_session
 from steps.cluster._activity.model import Session, describe_sessions
 from steps.cluster._activity.read import POLL_SECONDS, query_activity
-from steps.cluster._switching.rules import OLD_SECONDS, SwitchRules, is_short, open_work
+from steps.cluster._switching.rules import OLD_SECONDS, SwitchRules, open_work
 from steps.cluster.locks._history import HistoryStore
 from steps.core.errors import Refused, VerdictAborted
 from steps.core.log import log
@@ -78,7 +78,7 @@ class QuietWait:
 
     @property
     def _blockers(self) -> list[Session]:
-        return [each for each in self._sessions if not (is_short(each) or self._rules.leaves_to_mysql(each))]
+        return self._rules.blockers(self._sessions)
 
     def _is_overdue(self, session: Session) -> bool:
         """Return whether a session has had its time, which counts from the start of the wait at the earliest."""

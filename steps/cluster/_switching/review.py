@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from steps.clients.mysql.connection import Credentials
 from steps.cluster._activity.model import Owner, Session, describe_sessions
 from steps.cluster._activity.read import read_activity
-from steps.cluster._switching.rules import DEFAULT_TRANSACTION_SECONDS, OLD_SECONDS, SwitchRules, is_short, open_work
+from steps.cluster._switching.rules import DEFAULT_TRANSACTION_SECONDS, OLD_SECONDS, SwitchRules, open_work
 from steps.cluster.options import resubmit
 from steps.cluster.topology import Topology
 from steps.core.advice import Advice, Risk
@@ -44,7 +44,7 @@ def review_switch(topology: Topology, credentials: Credentials, rules: SwitchRul
     activities = read_activity([each for each in topology.members if each.role == "PRIMARY"], credentials)
     if stages := [each.group_action for each in activities if each.group_action]:
         return SwitchReview(rules, [f"an earlier switch is still running in MySQL ({stages[0]}): run check-cluster"])
-    sessions = [each for each in open_work(activities) if not (is_short(each) or rules.leaves_to_mysql(each))]
+    sessions = rules.blockers(open_work(activities))
     if costly := [each for each in sessions if _needs_acceptance(each, rules)]:
         losses = sorted({rules.missing_acceptance(each) for each in costly})
         return SwitchReview(rules, rules.refusals(costly), losses=losses)

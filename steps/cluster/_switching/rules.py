@@ -103,6 +103,10 @@ class SwitchRules:
         """Time for the wait and for MySQL's timeout, unless a long rollback was accepted."""
         return self.search_seconds + self.wait_seconds + self.grace_seconds
 
+    def blockers(self, sessions: Iterable[Session]) -> list[Session]:
+        """Return the sessions for which the run waits before it switches."""
+        return [each for each in sessions if not (is_short(each) or self.leaves_to_mysql(each))]
+
     def leaves_to_mysql(self, session: Session) -> bool:
         """Return whether the user has chosen to switch without waiting for a session."""
         ignores_transactions = self.transaction_seconds is None and OPEN_TRANSACTIONS in self.accepted
