@@ -12,8 +12,7 @@ export TIPHYS_MYSQL := $(MYSQL)
 endif
 # The runner chooses the number of workers from the cores and the memory. ARGS goes to pytest.
 RUN = MAKE='$(MAKE)' python -m tests.help.suite.runner
-PYTEST := pytest -p no:rerunfailures
-SOAK = $(PYTEST) -m soak --hypothesis-profile soak $(ARGS)
+SOAK = pytest -m soak --hypothesis-profile soak $(ARGS)
 
 .DEFAULT_GOAL := help
 .PHONY: help setup demo cluster programs tools soak-programs mysql test test-all test-older unit servers scenarios
@@ -80,7 +79,7 @@ soak-scenarios: programs ## The scenarios of make soak
 
 # These tests drain a node, so KUBECONFIG counts only if it is given on the command line.
 e2e: setup ## Test on a real cluster and drain a node: make e2e KUBECONFIG=...
-	@TIPHYS_E2E_KUBECONFIG='$(if $(findstring command,$(origin KUBECONFIG)),$(KUBECONFIG))' $(PYTEST) tests/cluster
+	@TIPHYS_E2E_KUBECONFIG='$(if $(findstring command,$(origin KUBECONFIG)),$(KUBECONFIG))' pytest tests/cluster
 
 lint: setup ## Check style, types and import layers
 	@ruff check .
@@ -124,7 +123,7 @@ bench: setup ## Run each benchmark that starts its own servers, at a small size
 # The tests get SIGTERM first, so that fixtures can stop their processes.
 ci: lint docs ## Run the linters, make docs, the manifest check, make test and its part for MySQL 8.4, as CI does
 	@tiphys render --check
-	@timeout --foreground --verbose --kill-after=3m 60m env $(RUN) --quick --older also --retry --minutes 15
+	@timeout --foreground --verbose --kill-after=3m 60m env $(RUN) --quick --older also --minutes 15
 
 clean: ## Remove the Python environment and its caches
 	@rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .import_linter_cache build dist *.egg-info

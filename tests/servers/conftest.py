@@ -23,7 +23,6 @@ from tests.help.server_fixtures import (
     own_api,
     own_moto_bucket,
 )
-from tests.help.suite.reruns import pytest_runtest_setup
 
 __all__ = [
     "api",
@@ -38,7 +37,6 @@ __all__ = [
     "moto_client",
     "own_api",
     "own_moto_bucket",
-    "pytest_runtest_setup",
     "second_server",
     "source",
     "standalone",

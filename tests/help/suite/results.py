@@ -1,7 +1,7 @@
 """pytest plugins that list the slowest files, and write the file of `--results` for the runner.
 
-Each line of that file is a JSON object with `outcome`, `test` and `reason`. A test has one line for its final outcome,
-and one for each retry. The outcomes `selected` and `left` have a `count` instead.
+Each line of that file is a JSON object with `outcome`, `test` and `reason`.
+The outcomes `selected` and `left` have a `count` instead.
 """
 
 import json

@@ -22,9 +22,6 @@ PROGRESS_SECONDS = 30
 MOST_SKIPS = 20
 """The number of tests that a complete run may skip, for example because the machine has no IPv6."""
 PYTEST = ("pytest", "-q", "-rN", "-o", "console_output_style=classic")
-# The retry plugin makes each test in a worker wait 40 ms for the main process.
-NO_RETRIES = ("-p", "no:rerunfailures")
-RETRIES = ("--reruns=1", "--rerun-show-tracebacks", "--max-suite-reruns=2")
 GROUPED = ("--dist=loadgroup", "--no-loadscope-reorder", "--max-worker-restart=0")
 
 
@@ -73,8 +70,10 @@ def count(results):
 class Schedule:
     """The jobs of a run. `paths` has the folders or files of each suite that is to run."""
 
-    def __init__(self, folder, paths, pytest_options, retries):
-        self.folder, self.paths, self.pytest_options, self.retries = folder, paths, pytest_options, retries
+    def __init__(self, folder, paths, pytest_options):
+        self.folder = folder
+        self.paths = paths
+        self.pytest_options = pytest_options
         self.layout = machine.layout_for(machine.usable_cores(), machine.usable_gib())
         self.environment = dict(os.environ)
         if self.layout.files_in_memory and machine.has_memory_folder():
@@ -82,7 +81,7 @@ class Schedule:
         self.jobs = []
 
     def add_unit_tests(self, marks):
-        """Add the unit tests, which need no program and are never retried.
+        """Add the unit tests, which need no program.
 
         Each process gets its own files, because workers of xdist would each collect all of them.
         """
@@ -93,7 +92,7 @@ class Schedule:
         parts = min(cores, len(files), 4)
         for part in range(parts):
             name = f"{UNIT} {part + 1}" if parts > 1 else UNIT
-            self.jobs.append(self._job(name, [*NO_RETRIES, "-m", marks, *files[part::parts]], {"TIPHYS_MYSQL": ""}))
+            self.jobs.append(self._job(name, ["-m", marks, *files[part::parts]], {"TIPHYS_MYSQL": ""}))
 
     def add_process_tests(self, marks, series=""):
         """Add the scenarios and the server tests, on the given release series of MySQL or else the selected one."""
@@ -105,7 +104,7 @@ class Schedule:
         self.jobs.append(programs)
         for suite in (suite for suite in (SCENARIOS, SERVERS) if suite in self.paths):
             workers = os.environ.get("WORKERS") if suite == SERVERS else None
-            options = [*self.retries, *GROUPED, f"-n{workers or getattr(self.layout, suite)}", "-m", marks]
+            options = [*GROUPED, f"-n{workers or getattr(self.layout, suite)}", "-m", marks]
             rivals = (suite,) if self.layout.overlap else (SCENARIOS, SERVERS)
             before = [job for job in self.jobs if job.name.startswith(rivals)]
             job = self._job(f"{suite}{suffix}", [*options, *self.paths[suite]], variables, [programs], before)
@@ -145,15 +144,15 @@ class Schedule:
 
 
 def conclude(jobs, seconds):
-    """Print the skipped, retried and failed tests and the closing line, and return whether the run has passed."""
+    """Print the skipped and failed tests and the closing line, and return whether the run has passed."""
     results = [result for job in jobs for result in job.results()]
     counts = count(results)
     skips = [result for result in results if result["outcome"] == "skipped"]
     for (file, reason), number in sorted(Counter((s["test"].partition("::")[0], s["reason"]) for s in skips).items()):
         print(f"{number:4} skipped in {file}: {reason}")
     for result in results:
-        if result["outcome"] in ("rerun", "failed"):
-            print(f"{result['outcome'].upper()} {result['test']} {result['reason']}")
+        if result["outcome"] == "failed":
+            print(f"FAILED {result['test']} {result['reason']}")
     problems = [f"{job.name} {'failed' if job.process else 'did not run'}." for job in jobs if job.code]
     counted_skips = sum(not skip["reason"].startswith(MISSING_FEATURE) for skip in skips)
     if counted_skips > MOST_SKIPS and not is_partial():
@@ -161,8 +160,6 @@ def conclude(jobs, seconds):
             f"{counted_skips} tests were skipped, but a complete run skips at most {MOST_SKIPS}. "
             f"Correct the causes above, or set {PARTIAL}=1 to accept a partial run."
         )
-    if counts["rerun"] > 1:
-        problems.append("More than one test needed a retry.")
     if not counts["selected"] and not problems:
         problems.append("No test was selected.")
     for problem in problems:
@@ -191,16 +188,15 @@ def paths_by_suite(paths):
 @click.command()
 @click.option("--quick", is_flag=True, help="Leave out the variations.")
 @click.option("--older", type=click.Choice(["also", "only"]), help="Run the tests marked both_versions on MySQL 8.4.")
-@click.option("--retry", is_flag=True, help="Let one test pass on a second attempt.")
 @click.option("--minutes", type=int, help="The usual duration on two cores.")
 @click.option("--path", "paths", multiple=True, default=["tests"])
 @click.argument("pytest_options", nargs=-1)
-def main(quick, older, retry, minutes, paths, pytest_options):
+def main(quick, older, minutes, paths, pytest_options):
     """Run the tests, except those marked soak."""
     started = time.monotonic()
     marks = "not soak and not variation" if quick else "not soak"
     with tempfile.TemporaryDirectory(prefix="tiphys-tests-") as folder:
-        schedule = Schedule(Path(folder), paths_by_suite(paths), pytest_options, RETRIES if retry else NO_RETRIES)
+        schedule = Schedule(Path(folder), paths_by_suite(paths), pytest_options)
         if minutes:
             print(f"This takes about {minutes} minutes on two cores, and 3 more if the programs are not in the cache.")
         has_process_tests = schedule.paths.keys() != {UNIT}

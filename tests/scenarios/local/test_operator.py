@@ -41,7 +41,7 @@ async def kube(platform: Platform) -> AsyncIterator[Kube]:
 
 @pytest_asyncio.fixture
 async def name(kube: Kube) -> AsyncIterator[str]:
-    """Return a cluster name that is unique across reruns, and delete the cluster afterwards."""
+    """Return an unused cluster name, and delete the cluster afterwards."""
     cluster = f"op-{int(time.time()) % 100_000}"
     yield cluster
     with suppress(NotFound):

@@ -16,23 +16,24 @@ pytestmark = pytest.mark.variation
 TESTS_FOLDER = PROJECT / "tests"
 TESTS = """
 import subprocess
+import pytest
 
-def test_passes_the_second_time(request):
-    assert request.node.execution_count == 2
+def test_is_skipped():
+    pytest.skip("no reason")
 
 def test_leaves_a_process():
     subprocess.Popen(["sleep", "300"])
 """
 
 
-def test_rerun_is_counted_once_and_leftover_process_fails_the_run(tmp_path: Path) -> None:
+def test_outcomes_are_recorded_and_leftover_process_fails_the_run(tmp_path: Path) -> None:
     shutil.copy(TESTS_FOLDER / "conftest.py", tmp_path)
     (tmp_path / "test_it.py").write_text(TESTS)
-    command = [sys.executable, "-m", "pytest", "-n1", "--reruns=1", "--basetemp=tmp", "--results=results"]
+    command = [sys.executable, "-m", "pytest", "-n1", "--basetemp=tmp", "--results=results"]
     environment = {**os.environ, "PYTHONPATH": str(PROJECT)}
     done = subprocess.run(command, capture_output=True, text=True, timeout=240, cwd=tmp_path, env=environment)
-    assert "2 passed" in done.stdout and "(sleep 300 )" in done.stdout, done.stdout + done.stderr
+    assert "1 passed" in done.stdout and "(sleep 300 )" in done.stdout, done.stdout + done.stderr
     assert done.returncode == 1
     results = [json.loads(line) for line in (tmp_path / "results").read_text().splitlines()]
-    assert [result["outcome"] for result in results] == ["selected", "rerun", "passed", "passed"]
-    assert results[1]["reason"].startswith("test_it.py:5: assert 1 == 2")
+    assert [result["outcome"] for result in results] == ["selected", "skipped", "passed"]
+    assert results[1]["reason"] == "no reason"
