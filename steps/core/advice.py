@@ -22,6 +22,8 @@ CLAIMS = ("fenced", "sync-paused")
 MAX_BYTES = 16_000
 """Size limit of the output. Argo stores each output three times in the Workflow object."""
 
+_CORRECT_THE_REQUEST = "Correct what the reason names, and start the run again."
+
 _offered: list[Advice | None] = []
 
 
@@ -44,6 +46,7 @@ class Advice:
         manual: What a person must do, or empty if a runbook does it.
         waits: Whether a person would only have to wait. If it is None, `manual` says so, as it did in 0.4.0.
         cluster: The cluster that a person must attend to, if known. A run has it in `parameters`.
+        generic: Whether the step had no advice of its own, so that `reason` only repeats its error.
     """
 
     reason: str
@@ -53,6 +56,7 @@ class Advice:
     manual: str = ""
     waits: bool | None = field(default=None, compare=False)
     cluster: str = field(default="", compare=False)
+    generic: bool = field(default=False, compare=False)
 
     def command(self, namespace: str, *, wrap: bool = False) -> str:
         """Return the shell command that submits the runbook. With `wrap`, its lines fit a terminal if indented."""
@@ -89,6 +93,8 @@ class Advice:
 
     def as_json(self) -> dict[str, Any]:
         entry: dict[str, Any] = {"reason": self.reason, "risk": self.risk.value}
+        if self.generic:
+            entry["generic"] = True
         if self.runbook:
             return entry | {"runbook": self.runbook, "parameters": dict(self.parameters)}
         entry["manual"] = self.manual
@@ -157,6 +163,7 @@ def _from_json(entry: dict[str, Any]) -> Advice:
     values = {**entry, "risk": Risk(entry["risk"])}
     if "cluster" in values:  # 0.5.0 added both keys, but omitted `waits` if it was false.
         values.setdefault("waits", False)
+    values.setdefault("generic", entry.get("manual") == _CORRECT_THE_REQUEST)  # 0.6.0 added the key.
     return Advice(**values)
 
 

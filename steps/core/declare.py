@@ -72,7 +72,7 @@ _ROLLBACK_WAIT = "steps.cluster.locks.queue:wait_for_rollback"
 RUNBOOK = "TIPHYS_RUNBOOK"
 """Environment variable with the name of the runbook whose output `next` the step writes."""
 _FOLLOW_UP = "steps.orchestration.diagnosis.follow_up:follow_up"
-CORRECT_THE_REQUEST = "Correct what the reason names, and start the run again."
+CORRECT_THE_REQUEST = advice._CORRECT_THE_REQUEST
 
 
 def parameter(help: str, *, is_global: bool = False, default: Any = dataclasses.MISSING) -> Any:
@@ -208,7 +208,7 @@ class StepCommand(click.Command):
         except click.UsageError as error:
             _record_reason(error.format_message())
             if RUNBOOK in os.environ:
-                write_next([advice.manual(CORRECT_THE_REQUEST, _one_line(error.format_message()))])
+                write_next([_correction(error.format_message())])
             if self.role:
                 report_unchanged()
             raise
@@ -300,12 +300,16 @@ def _advice_after(command: StepCommand, values: dict[str, Any], error: StepError
         return given
     if error and not isinstance(error, Refused | BadParameters):
         own = "" if command.name == "check-cluster" else cluster
-        return [advice.check_cluster(own, _one_line(str(error)))]
+        return [dataclasses.replace(advice.check_cluster(own, _one_line(str(error))), generic=True)]
     runbook = os.environ.get(RUNBOOK)
     is_last = command.name == runbook or values.get("dry_run") or (error and command.role)
     if runbook and cluster and "namespace" in values and is_last and not isinstance(error, BadParameters):
         given = resolve_name(_FOLLOW_UP)(runbook, values, is_refused=bool(error))
-    return given or ([advice.manual(CORRECT_THE_REQUEST, _one_line(str(error)))] if error else [])
+    return given or ([_correction(str(error))] if error else [])
+
+
+def _correction(error: str) -> advice.Advice:
+    return advice.Advice(reason=_one_line(error), manual=CORRECT_THE_REQUEST, generic=True)
 
 
 def _one_line(reason: str) -> str:

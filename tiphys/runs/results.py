@@ -12,10 +12,9 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.failures import failures_of, next_of
 from steps.clients.kube.workflows import nodes_of
 from steps.core import advice
-from steps.core.declare import CORRECT_THE_REQUEST
-from steps.core.errors import BadParameters
+from steps.core.errors import BadParameters, Refused
 from steps.core.report.text import format_bytes
-from tiphys.runs.nodes import cause_of, compact_duration, outputs_of, phase_of
+from tiphys.runs.nodes import compact_duration, outputs_of, phase_of
 from tiphys.runs.reports import artifacts
 from tiphys.runs.sentences import is_dry_run, result_sentence
 from tiphys.runs.wrapping import fitted
@@ -45,24 +44,27 @@ def next_lines(workflow: Object, *, verbose: bool = True) -> list[Text]:
     """Return the run's advice. Unless `verbose`, it shortens an error that the failed step has shown."""
     entries = next_of(workflow)
     if not verbose and phase_of(workflow) != "Succeeded":
-        if {each.code for each in failures_of(nodes_of(workflow).values())} == {BadParameters.exit_code}:
+        if _exit_codes(workflow) == {BadParameters.exit_code}:
             entries = [each for each in entries if each.runbook != "check-cluster"]
-        cause = " ".join(cause_of(workflow).split())
-        entries = [
-            replace(each, reason=_first_sentence(each.reason)) if each.reason[:_COMPARED_CHARACTERS] in cause else each
-            for each in entries
-            if each.manual != CORRECT_THE_REQUEST
-        ]
+        entries = [_shortened(each) for each in entries if each.runbook or not each.generic]
     lines = advice.lines(entries, workflow["metadata"].get("namespace", "")) if entries else []
     return [Text("Next:", "bold"), *map(Text, lines)] if lines else []
 
 
-def _first_sentence(text: str) -> str:
-    return re.split(r"(?<=\.) (?=[A-Z])", text)[0]
+def _exit_codes(workflow: Object) -> set[int | None]:
+    return {each.code for each in failures_of(nodes_of(workflow).values())}
+
+
+def _shortened(entry: advice.Advice) -> advice.Advice:
+    first_sentence, *_ = re.split(r"(?<=\.) (?=[A-Z])", entry.reason)
+    return replace(entry, reason=first_sentence) if entry.generic else entry
 
 
 def is_listed(workflow: Object, refusal: str) -> bool:
-    """Return whether the run's summary or plan lists the reasons that a step's message gives."""
+    """Return whether a refused run's summary or plan lists the reasons that a step's message gives."""
+    if _exit_codes(workflow) != {Refused.exit_code}:
+        return False
+    # A refusal can also follow a plan that has no reasons. It is hidden only if the same text is displayed.
     outputs = outputs_of(workflow)
     text = " ".join(f"{outputs.get('summary', '')} {outputs.get('plan', '')}".split())
     reasons = refusal.partition(": ")[2]

@@ -81,7 +81,7 @@ def next_of(workflow: Object, phase: str = "") -> list[advice.Advice]:
     # A step that was killed or has crashed gives no reason of its own, but Argo knows one.
     cause = describe(failures, "") or fallback.reason
     entries = advice.ranked(given) or [fallback]
-    return [replace(each, reason=cause) if each.reason == fallback.reason else each for each in entries]
+    return [replace(each, reason=cause, generic=True) if each.reason == fallback.reason else each for each in entries]
 
 
 def describe(failures: Iterable[Failure], runbook: str) -> str:

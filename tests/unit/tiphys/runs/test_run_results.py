@@ -50,6 +50,18 @@ def test_refusal_is_repeated_only_as_a_reason_and_idle_steps_are_hidden(capsys):
         assert f"1. {REFUSAL} tiphys submit" in text
 
 
+def test_generic_advice_is_recognized_by_its_field():
+    entries = [
+        advice.Advice(reason="It failed.", manual="Try again.", generic=True),
+        advice.Advice(reason="It failed. Details.", runbook="check-cluster", generic=True),
+        advice.Advice(reason="It failed. Details.", runbook="backup"),
+    ]
+    outputs = {"parameters": [{"name": "next", "value": advice.dumps(entries)}]}
+    failed = node("change", phase="Failed", message="Error (exit code 1): It failed. Details.", outputs=outputs)
+    reasons = [str(line).strip() for line in result(run("Failed", [failed])) if "It failed" in str(line)]
+    assert reasons == ["1. It failed.", "2. It failed. Details."]
+
+
 def test_advice_after_a_killed_step_gives_the_cause():
     workflow = run("Failed", [node("change", phase="Failed", message="OOMKilled (exit code 137)")])
     [entry] = next_of(workflow)
