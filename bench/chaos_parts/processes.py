@@ -14,6 +14,7 @@ from pathlib import Path
 from chaos_parts.platform import Platform
 from steps.core.polling import poll
 from tiphys.local.platform.record import Record
+from tiphys.local.process._pidfd import pidfd_open, pidfd_send_signal
 from tiphys.local.process.launch import main_process
 from tiphys.local.process.processes import read_stat
 from tiphys.local.process.settings import PLATFORM_VARIABLE
@@ -59,7 +60,7 @@ def victims(platform: Platform, workflow: str) -> list[Victim]:
 def kill(platform: Platform, victim: Victim) -> bool:
     """Send SIGKILL to `victim` if it is still running and belongs to `platform`. Return whether the signal was sent."""
     try:
-        handle = os.pidfd_open(victim.pid)
+        handle = pidfd_open(victim.pid)
     except ProcessLookupError:
         return False
     try:
@@ -67,7 +68,7 @@ def kill(platform: Platform, victim: Victim) -> bool:
         stat = read_stat(victim.pid)
         if stat is None or not stat.alive or stat.started != victim.started or not _ours(platform.home, victim.pid):
             return False
-        signal.pidfd_send_signal(handle, signal.SIGKILL)
+        pidfd_send_signal(handle, signal.SIGKILL)
         return True
     except ProcessLookupError:
         return False

@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tiphys.local.kubelet.processes import Sweeper, ended, members
+from tiphys.local.process._pidfd import pidfd_open, pidfd_send_signal
 from tiphys.local.process.launch import Launch, main_pid
 from tiphys.local.process.processes import is_running, parse_stat
 
@@ -171,13 +172,13 @@ class ContainerProcess:
         if pid is None:
             return False
         try:
-            pidfd = os.pidfd_open(pid)
+            pidfd = pidfd_open(pid)
         except ProcessLookupError:
             return False
         try:
             if self.main_pid() != pid:
                 return False
-            signal.pidfd_send_signal(pidfd, number)
+            pidfd_send_signal(pidfd, number)
             return True
         except ProcessLookupError:
             return False
@@ -204,7 +205,7 @@ class ContainerProcess:
             self._exit_task = None
 
     def _watch(self) -> None:
-        self._exit_task = asyncio.ensure_future(ended(self._shim, os.pidfd_open(self._shim)))
+        self._exit_task = asyncio.ensure_future(ended(self._shim, pidfd_open(self._shim)))
         self._exit_task.add_done_callback(self._release)
 
     def _release(self, _task: asyncio.Task[None]) -> None:

@@ -19,6 +19,8 @@ import socket
 import struct
 from contextlib import suppress
 
+from tiphys.local.process._pidfd import pidfd_open
+
 _TCP_MD5SIG_EXT = 32  # <linux/tcp.h> has defined this socket option since Linux 4.13.
 _PREFIX = 1  # This flag is `TCP_MD5SIG_FLAG_PREFIX` in <linux/tcp.h>.
 _PIDFD_GETFD = 438  # `pidfd_getfd` has the same system call number on all architectures.
@@ -68,7 +70,7 @@ def borrow(pid: int, descriptor: int) -> socket.socket | None:
         OSError: This process has too many open files.
     """
     try:
-        process = os.pidfd_open(pid)
+        process = pidfd_open(pid)
     except ProcessLookupError:
         return None
     try:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from steps.core.polling import poll
+from tiphys.local.process._pidfd import pidfd_open, pidfd_send_signal
 from tiphys.local.process.settings import PLATFORM_VARIABLE
 
 PROC = Path("/proc")
@@ -142,13 +143,13 @@ def with_descendants(roots: Iterable[Process], among: Iterable[Process]) -> list
 def send(process: Process, number: signal.Signals) -> None:
     """Send a signal to `process`. Do nothing if it has exited or its PID has been reused."""
     try:
-        handle = os.pidfd_open(process.pid)
+        handle = pidfd_open(process.pid)
     except OSError:
         return
     try:
         # Open the pidfd before checking the process's identity, so that PID reuse cannot redirect the signal.
         if is_alive(process):
-            signal.pidfd_send_signal(handle, number)
+            pidfd_send_signal(handle, number)
     except (ProcessLookupError, PermissionError):
         pass
     finally:
