@@ -29,6 +29,7 @@ PAUSE_SECONDS = 10.0
 _STATUS_SQL = "SELECT state, source FROM performance_schema.clone_status"
 _PERCENT_SQL = "SELECT FLOOR(100 * SUM(data) / SUM(estimate)) FROM performance_schema.clone_progress"
 _SHELL_SQL = "SELECT 1 FROM performance_schema.metadata_locks WHERE object_schema = 'AdminAPI_instance'"
+_READ_ONLY_SQL = "SELECT 1 FROM performance_schema.persisted_variables WHERE variable_name = 'super_read_only'"
 _STILL_JOINING = 3663
 _RESTARTING = (1053, 2013, 3707)
 
@@ -71,6 +72,8 @@ class Clone:
                 recipient.remove_channels(connection)
                 if read_cluster_set(connection).role == "none":  # A ClusterSet needs the setting.
                     query(connection, "RESET PERSIST IF EXISTS skip_replica_start")
+                if not _persists_read_only(donor, login):
+                    query(connection, "RESET PERSIST IF EXISTS super_read_only")
                 self.is_complete = True
                 return ""
             if query(connection, _SHELL_SQL):
@@ -107,3 +110,9 @@ class Clone:
             if number not in (_STILL_JOINING, *_RESTARTING):
                 log("warning-given", message=f"An attempt to clone {donor.pod} failed: {error}")
         self._retry_at = now() + PAUSE_SECONDS
+
+
+def _persists_read_only(member: Member, login: Credentials) -> bool:
+    """Return whether a member has `super_read_only` persisted, as it does if MySQL Shell has configured it."""
+    with session(member.address, SERVER_PORT, login, what=member.pod) as connection:
+        return bool(query(connection, _READ_ONLY_SQL))
