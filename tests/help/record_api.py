@@ -75,11 +75,19 @@ def public_modules(root):
             yield name, path
 
 
+def exported_classes(module):
+    """Yield the definitions of the classes that a module takes from a private one, and lists in `__all__`."""
+    for value in map(vars(module).get, getattr(module, "__all__", ())):
+        if inspect.isclass(value) and is_private(value.__module__):
+            yield from ast.parse(inspect.getsource(value)).body
+
+
 def lines():
     for name, path in public_modules(Path()):
         module, tree = importlib.import_module(name), ast.parse(path.read_text())
-        yield line(name, defined_names(tree.body), vars(module))
-        for node in tree.body:
+        body = [*tree.body, *exported_classes(module)]
+        yield line(name, defined_names(body), vars(module))
+        for node in body:
             if isinstance(node, ast.ClassDef) and node.name[0] != "_":
                 cls = getattr(module, node.name)
                 fields = {field.name for field in dataclasses.fields(cls)} if dataclasses.is_dataclass(cls) else ()
