@@ -7,6 +7,9 @@ from collections.abc import Sequence
 from functools import cache
 from typing import NamedTuple
 
+NAMED_LOCK = "a named lock"
+"""The target of GET_LOCK. Its name is not shown, because it is a value from the application."""
+
 _WRITES = {"SHARED_WRITE", "SHARED_WRITE_LOW_PRIO"}
 _TABLE_LOCKS = {"SHARED_READ_ONLY", "SHARED_NO_WRITE", "SHARED_NO_READ_WRITE"}
 _CONFLICTS = {
@@ -32,6 +35,8 @@ class MetadataLock(NamedTuple):
     @property
     def target(self) -> str:
         """The locked object, for a message."""
+        if self.kind in ("USER LEVEL LOCK", "LOCKING SERVICE"):
+            return NAMED_LOCK
         return self.name or "all tables"
 
     @property

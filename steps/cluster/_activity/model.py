@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
 
+from steps.cluster._activity.load import Load
 from steps.core.report.text import counted, format_duration, join_names
 
 NAMED_SESSIONS = 5
@@ -29,10 +30,16 @@ class Session:
     Attributes:
         id: The ID that KILL takes.
         host: Address of the client, or of the Router through which it is connected.
-        work_id: Changes when the session begins its next transaction or takes its next table lock.
+        client: Address of the client behind that Router, if the Router reports it.
+        run: The workflow to which a session of Tiphys belongs, if any.
+        work_id: Changes when the session begins its next transaction or takes its next table lock. Without either, it
+            identifies the statement.
         seconds: Age of the transaction or statement. MySQL does not record the age of a table lock, so for one of
             those it is the time since the session's last statement.
         statement: Digest of the running statement, which has no values. Empty if there is none.
+        statement_id: Identifies that statement within the session.
+        last_statement: The previous statement of an idle session for which others wait.
+        command_seconds: Age of the running statement, or else the time for which the session has been idle.
         in_transaction: Whether a transaction is open. A single read in autocommit mode does not count.
         rows_modified: Number of row changes that a rollback would undo.
         table_locks: The objects that it holds or requests with LOCK TABLES or FLUSH TABLES.
@@ -46,16 +53,22 @@ class Session:
     id: int
     user: str
     host: str
+    client: str = ""
     owner: Owner = Owner.APPLICATION
+    run: str = ""
     work_id: int = 0
     seconds: float = 0.0
     statement: str = ""
+    statement_id: int = 0
+    last_statement: str = ""
+    command_seconds: int = 0
     in_transaction: bool = False
     rows_modified: int = 0
     table_locks: tuple[str, ...] = ()
     runs_ddl: bool = False
     has_slow_write: bool = False
     is_ending: bool = False
+    is_committing: bool = False
     waits_for: str = ""
     blocked_by: frozenset[int] = frozenset()
 
@@ -69,17 +82,27 @@ class Session:
         """Whether making the server read-only could wait for this session. All writes would then wait as well."""
         return bool(self.table_locks) or self.runs_ddl or self.has_slow_write
 
-    def __str__(self) -> str:
+    @property
+    def account(self) -> str:
+        """The user name and the address of the client."""
+        is_remote = bool(self.host) and self.owner is not Owner.REPLICATION
+        return f"{self.user}@{self.client or self.host}" if is_remote else self.owner.value
+
+    @property
+    def details(self) -> list[str]:
+        """The work that the session does, as phrases."""
         details = [f"{self._occupation()} for {format_duration(self.seconds)}"]
         if self.in_transaction and not self.runs_ddl:
             details.append(f"{counted(self.rows_modified, 'row')} changed")
         if self.statement:
             details.append(self.statement)
+        return details
+
+    def __str__(self) -> str:
+        details = self.details
         if self.blocked_by:
             details.append(f"waiting for session {join_names([str(each) for each in sorted(self.blocked_by)], 3)}")
-        text = f"session {self.id} of {self.user}@{self.host} on {self.pod} ({', '.join(details)})"
-        # Names of accounts and tables can contain line breaks and a terminal's escape sequences.
-        return "".join(character if character.isprintable() else "?" for character in text)
+        return printable(f"session {self.id} of {self.account} on {self.pod} ({', '.join(details)})")
 
     def _occupation(self) -> str:
         if self.runs_ddl:
@@ -97,13 +120,20 @@ class MemberActivity:
 
     Attributes:
         group_action: Stage of a primary switch or mode switch that has not ended, or an empty string.
+        load: The member's totals. It has its defaults unless the reading was detailed.
         error: Why the member could not be read. The other fields are then empty.
     """
 
     pod: str
     sessions: Mapping[int, Session] = field(default_factory=dict)
     group_action: str = ""
+    load: Load = field(default_factory=Load)
     error: str = ""
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the reading is known to have all sessions and locks."""
+        return not self.error and self.load.shows_locks and not self.load.may_lack_rows
 
     @property
     def applier_blockers(self) -> tuple[Session, ...]:
@@ -120,6 +150,11 @@ class MemberActivity:
             reached |= new
             pending += [self.sessions[each] for each in new]
         return [self.sessions[each] for each in sorted(reached) if not self.sessions[each].blocked_by]
+
+
+def printable(text: str) -> str:
+    """Return a server's text without line breaks, a terminal's escape sequences and Argo's template syntax."""
+    return "".join(character if character.isprintable() else "?" for character in text).replace("{{", "{?")
 
 
 def describe_sessions(sessions: Sequence[Session]) -> str:

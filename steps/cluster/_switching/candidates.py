@@ -27,7 +27,7 @@ def why_unready(candidate: Member, primary: Member, credentials: Credentials) ->
         with activity_session(primary, credentials) as source, activity_session(candidate, credentials) as connection:
             for _ in poll(PROOF_SECONDS, POLL_SECONDS):
                 has_applied = wait_for_gtids(connection, executed(source), APPLY_SECONDS)
-                activity = query_activity(connection, candidate.pod, row_waits=not has_applied)
+                activity = query_activity(connection, candidate.pod, detailed=not has_applied)
                 # On an idle cluster, a member with a table lock has caught up, but the next write would wait.
                 # At the end of multi-primary mode, the candidate also becomes read-only for a moment.
                 clients = [each for each in open_work([activity]) if each.owner is not Owner.REPLICATION]

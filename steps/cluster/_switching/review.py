@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from steps.clients.mysql.connection import Credentials
+from steps.cluster._activity.load import MEMBER_ACTION
 from steps.cluster._activity.model import Owner, Session, describe_sessions
 from steps.cluster._activity.read import read_activity
 from steps.cluster._switching.rules import DEFAULT_TRANSACTION_SECONDS, OLD_SECONDS, SwitchRules, open_work
@@ -44,6 +45,9 @@ def review_switch(topology: Topology, credentials: Credentials, rules: SwitchRul
     activities = read_activity([each for each in topology.members if each.role == "PRIMARY"], credentials)
     if stages := [each.group_action for each in activities if each.group_action]:
         return SwitchReview(rules, [f"an earlier switch is still running in MySQL ({stages[0]}): run check-cluster"])
+    if len(activities) == 1 and activities[0].load.keeps_read_only and activities[0].load.is_writable:
+        reason = f"the new primary would stay read-only, because the member action {MEMBER_ACTION} is disabled"
+        return SwitchReview(rules, [f"{reason}: run check-cluster"])
     sessions = rules.blockers(open_work(activities))
     if costly := [each for each in sessions if _needs_acceptance(each, rules)]:
         losses = sorted({rules.missing_acceptance(each) for each in costly})

@@ -339,3 +339,14 @@ def test_lock_outlasts_a_killed_step_until_mysql_has_switched(
         assert outputs.summary.startswith("Warning: writes stopped for at least")
         assert "The run was interrupted" in outputs.summary and "nothing was measured" not in outputs.summary
         assert outputs.write_downtime_seconds is None
+
+
+@pytest.mark.variation
+def test_switch_is_refused_if_the_new_primary_would_stay_read_only(old):
+    action = "member_action('mysql_disable_super_read_only_if_primary', 'AFTER_PRIMARY_ELECTION')"
+    run(old, f"SELECT group_replication_disable_{action}")
+    try:
+        with pytest.raises(Refused, match="would stay read-only"):
+            switch()
+    finally:
+        run(old, f"SELECT group_replication_enable_{action}")
