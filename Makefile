@@ -117,7 +117,7 @@ bench: setup ## Run each benchmark that starts its own servers, at a small size
 	python bench/migrate_in.py 5
 	python bench/move_tables.py --tables 30 --accounts 5 --megabytes 2
 	python bench/switch.py pause --rounds 1 --transaction-seconds 2
-	python bench/switch.py reading --sessions 50 --rows 1000
+	python bench/sessions.py --sessions 50 --rows 1000 --rounds 1
 	python bench/clusters.py --rounds 1 --no-baseline
 
 # The tests get SIGTERM first, so that fixtures can stop their processes.

@@ -98,6 +98,7 @@ nav:
       - gitops.md
       - resources.md
       - storage.md
+      - application-hangs.md
       - purge-binlogs.md
       - create-database.md
       - credentials.md

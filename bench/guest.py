@@ -34,7 +34,9 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from bench.physical import server_cpu
 from steps.backups.dump_format.server_schema import Selection
+from steps.cluster._stalls.findings import CHECKS
 from steps.cluster.client import Kube
+from steps.cluster.health.finding import CRITICAL, WARNING
 from steps.cluster.join_guard import guarding_joins
 from steps.cluster.join_guard_event import reconcile_guard_events
 from steps.cluster.policy.declaration import JOIN_GUARD
@@ -96,8 +98,8 @@ class Site:
         return "base" if manifest.is_base else kind
 
     def check(self) -> str:
-        check_one(self.kube, "demo")
-        return "check"
+        problems = {each.check for each in check_one(self.kube, "demo").of(WARNING, CRITICAL)}
+        return "check with a stall" if problems & {*CHECKS, "sessions"} else "check"
 
     @contextmanager
     def guarded(self) -> Iterator[None]:

@@ -1,13 +1,11 @@
-"""Measures a switch of the primary on a busy cluster, and the reading of activity on which it depends.
+"""Measures a switch of the primary on a busy cluster.
 
-Usage: ``python bench/switch.py pause`` or ``python bench/switch.py reading``. Each starts its own servers, and prints
-one JSON line.
+Usage: ``python bench/switch.py pause``. It starts its own servers, and prints one JSON line.
 """
 
 from __future__ import annotations
 
 import json
-import resource
 import statistics
 import sys
 import tempfile
@@ -26,9 +24,7 @@ import mysql.connector
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from steps.clients.mysql.connection import query
-from steps.cluster._activity.read import POLL_SECONDS, read_member
 from steps.cluster.restarts.set_primary import move_primary
-from steps.cluster.topology import Member
 from steps.core.threads import start_daemon
 from tests.help.backups.binlogs import sql
 from tests.help.cluster.group_cluster import make_cluster
@@ -93,45 +89,6 @@ def pause(rounds: int, transaction_seconds: int) -> None:
     medians = {case: round(statistics.median(each), 3) for case, each in pauses.items()}
     ratio = round(medians["idle_transaction"] / medians["idle_cluster"], 2)
     click.echo(json.dumps({"pause_seconds": medians, "ratio": ratio}))
-
-
-def reading_seconds(server: Server) -> float:
-    member = Member("id", server.address, 3306, "ONLINE", "PRIMARY", "", "demo-0", server.address)
-    durations = []
-    for _ in range(5):
-        time.sleep(POLL_SECONDS)
-        started = time.monotonic()
-        activity = read_member(member, ROOT)
-        durations.append(time.monotonic() - started)
-        assert not activity.error, activity.error
-    return round(statistics.median(durations), 3)
-
-
-@main.command()
-@click.option("--sessions", "count", default=2000, help="Number of sessions, each with an open transaction.")
-@click.option("--rows", default=1_000_000, help="Number of rows that one transaction locks.")
-def reading(count: int, rows: int) -> None:
-    """Compare the time to read an idle member, one with many row locks, and one with many sessions."""
-    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
-    with (
-        tempfile.TemporaryDirectory() as folder,
-        mysql_group(Path(folder), THREE[:1]) as [server],
-        busy_schema(server) as sessions,
-    ):
-        sql(server, f"SET GLOBAL max_connections = {count + 20}")
-        numbers = f"WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < {rows}) SELECT n FROM c"
-        sql(server, f"SET cte_max_recursion_depth = {rows}", f"INSERT INTO busy.orders (n) {numbers}")
-        seconds = {"idle": reading_seconds(server)}
-        sessions.hold(server, "BEGIN", "SELECT SUM(n) FROM orders FOR UPDATE")
-        sessions.start(server, "DELETE FROM orders LIMIT 1")
-        seconds["row_locks"] = reading_seconds(server)
-        sessions.end()
-        for _ in range(count):
-            sessions.hold(server, "BEGIN", "SELECT * FROM stock", ssl_disabled=True)
-        seconds["sessions"] = reading_seconds(server)
-    ratios = {case: round(each / seconds["idle"], 1) for case, each in seconds.items()}
-    click.echo(json.dumps({"seconds": seconds, "ratio": ratios}))
 
 
 if __name__ == "__main__":

@@ -44,6 +44,7 @@ resources:
   - workflows/deploy-cluster.yaml
   - workflows/dispatch-alerts.yaml
   - workflows/dispatch-failure.yaml
+  - workflows/end-sessions.yaml
   - workflows/failover-drill.yaml
   - workflows/game-day.yaml
   - workflows/guard-joins.yaml

@@ -74,6 +74,16 @@ spec:
             mysql_cluster: '{{ $labels.cluster }}'
             namespace: '{{ $labels.cluster_namespace }}'
             severity: critical
+        - alert: TiphysClusterStalled
+          annotations:
+            description: Run `tiphys sessions` to see who blocks whom. Then run `check-cluster`, which also updates this alert.
+            summary: A lock or a Router stops the clients of {{ $labels.cluster }}.
+          expr: (max by (cluster_namespace, cluster) (label_replace(label_replace(argo_workflows_tiphys_cluster_stalls, "cluster", "$1", "exported_cluster", "(.+)") or (label_replace(last_over_time(argo_workflows_tiphys_cluster_stalls[1d]), "cluster", "$1", "exported_cluster", "(.+)") and ignoring (severity) topk by (cluster_namespace, cluster) (1, label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)"))), "cluster", "$1", "exported_cluster", "(.+)")) > 0) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d]), "cluster", "$1", "exported_cluster", "(.+)")) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
+          for: "0m"
+          labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
+            severity: critical
         - alert: TiphysClusterNotChecked
           annotations:
             description: Run `check-cluster` on this cluster to see the cause.

@@ -2,30 +2,26 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, contextmanager
 from datetime import datetime, timedelta
 from functools import cached_property
-from typing import cast
 
-from steps.clients.mysql import tls
 from steps.clients.mysql.binlog.events import BinlogReader, Transaction
 from steps.clients.mysql.binlog.files import start_of_file
 from steps.clients.mysql.binlog.stream import request_binlog
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import wait_for_gtids
-from steps.clients.s3.settings import CONFIG_MAP
-from steps.cluster.client import CLUSTER_LABEL, NO_REPLICA, Kube
-from steps.cluster.credentials import root_credentials
+from steps.cluster.client import CLUSTER_LABEL, NO_REPLICA
 from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.cluster.topology import query_view
 from steps.core.errors import StepError
 from steps.core.timestamps import EPOCH
+from tiphys.clients._mysql_login import root_login
 from tiphys.clients.cluster import Cluster
 from tiphys.clients.port_forward import LOOPBACK, forward
-from tiphys.errors import Forbidden, NotFound, ToolError
+from tiphys.errors import Forbidden, ToolError
 
 CATCH_UP_SECONDS = 2
 _STATE_SQL = (
@@ -98,7 +94,7 @@ class Member:
 
 def online_members(api: Cluster, resource: InnoDBCluster) -> list[Member]:
     """Return the ONLINE members that respond. Raise ToolError if there are none, or if a permission is missing."""
-    credentials, members, problems = _credentials(api, resource), [], []
+    credentials, members, problems = root_login(api, resource), [], []
     for pod in api.list("pods", f"{CLUSTER_LABEL}={resource.name},component=mysqld,{NO_REPLICA}"):
         try:
             members.append(Member(api, pod["metadata"]["name"], credentials))
@@ -116,19 +112,3 @@ def choose(members: list[Member], shortfall: Callable[[Member], float]) -> Membe
     primary = next((member for member in members if member.primary), None)
     ranked = sorted(members, key=lambda member: (shortfall(member), not member.primary, member.pod))
     return next(member for member in ranked if primary is None or member is primary or member.catches_up(primary))
-
-
-def _credentials(api: Cluster, resource: InnoDBCluster) -> Credentials:
-    """Return the root account. As in a step, it requires a verified certificate if `mysql-tls-verify` is on."""
-    try:
-        setting = api.config_map(CONFIG_MAP).get(tls.SETTING, "")
-    except NotFound:
-        setting = ""
-    own = os.environ.get(tls.VARIABLE, "")
-    try:
-        os.environ[tls.VARIABLE] = own if tls.is_required() else setting
-        return root_credentials(cast(Kube, api), resource)
-    except StepError as error:
-        raise ToolError(str(error)) from error
-    finally:
-        os.environ[tls.VARIABLE] = own

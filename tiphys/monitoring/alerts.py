@@ -138,6 +138,15 @@ ALERTS = (
         "Read the run's report. Each finding explains the problem and how to fix it.",
     ),
     Alert(
+        "TiphysClusterStalled",
+        existing(f"{reported(series('tiphys_cluster_stalls'))} > 0"),
+        "critical",
+        "0m",
+        "At the last check of a cluster, a lock or a Router stopped clients.",
+        "A lock or a Router stops the clients of {{ $labels.cluster }}.",
+        "Run `tiphys sessions` to see who blocks whom. Then run `check-cluster`, which also updates this alert.",
+    ),
+    Alert(
         "TiphysClusterNotChecked",
         existing(f"{reported(series('tiphys_cluster_checked'))} == 0"),
         "warning",

@@ -256,6 +256,23 @@ PANELS = (
         8,
         "The time of the last failure of each runbook on each cluster.",
     ),
+    Panel(
+        "Stalls",
+        "timeseries",
+        [
+            (_checked("tiphys_cluster_stalls"), "{{cluster}} stalls"),
+            (_checked("tiphys_cluster_blocked_sessions"), "{{cluster}} blocked sessions"),
+        ],
+        width=8,
+    ),
+    Panel(
+        "Oldest transaction",
+        "timeseries",
+        [(_checked("tiphys_cluster_oldest_transaction_seconds"), "{{cluster}}")],
+        "s",
+        8,
+    ),
+    Panel("History list", "timeseries", [(_checked("tiphys_cluster_history_length"), "{{cluster}}")], width=8),
 )
 
 

@@ -249,6 +249,22 @@ METRICS = (
     _cluster_gauge(
         "tiphys_cluster_created_timestamp_seconds", "Creation time of the cluster, as a Unix timestamp.", "created"
     ),
+    _cluster_gauge(
+        "tiphys_cluster_stalls", "Number of locks and Routers that stopped clients at the last check.", "stalls"
+    ),
+    _cluster_gauge(
+        "tiphys_cluster_blocked_sessions",
+        "Number of sessions that waited in a stall at the last check.",
+        "blocked-sessions",
+    ),
+    _cluster_gauge(
+        "tiphys_cluster_oldest_transaction_seconds",
+        "Age of the application's oldest open transaction at the last check, in seconds.",
+        "oldest-transaction",
+    ),
+    _cluster_gauge(
+        "tiphys_cluster_history_length", "Longest InnoDB history list of a member at the last check.", "history-length"
+    ),
     # A `check-cluster` run reports its end time, not its start time, in this "last seen" metric.
     # A cluster counts as deleted if it was last seen before the latest hourly check, which may begin during the run.
     Metric(

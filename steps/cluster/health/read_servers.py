@@ -7,7 +7,6 @@ from datetime import UTC, datetime
 
 from steps.clients.mysql._reserved import is_too_many_connections
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
-from steps.cluster._activity.read import read_group_action
 from steps.cluster.config.native_password import native_password_setting
 from steps.cluster.health.prepared_xa import read_long_prepared
 from steps.cluster.health.servers import Server
@@ -71,7 +70,6 @@ def read_server(connection: Connection, pod: str) -> Server:
         unfinished_recovery=recovery.backup if recovery and not recovery.done else "",
         recovery_channel=has_channel(connection),
         prepared_xa=read_long_prepared(connection),
-        group_action=read_group_action(connection),
     )
 
 

@@ -40,7 +40,6 @@ class Server:
         recovery_channel: Whether the replication channel for recoveries exists.
         prepared_xa: XIDs of all prepared XA transactions, if any of these transactions is old.
         is_full: Whether `error` is error 1040, Too many connections.
-        group_action: Stage of a change of the primary or the mode that has not ended, or empty if there is none.
     """
 
     pod: str
@@ -59,7 +58,6 @@ class Server:
     recovery_channel: bool = False
     prepared_xa: tuple[str, ...] = ()
     is_full: bool = False
-    group_action: str = ""
 
     @property
     def connections_used(self) -> float:

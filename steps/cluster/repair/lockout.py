@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.operator.names import METADATA
+from steps.cluster.repair._fence import ENABLE_SQL, FENCE
 from steps.core.errors import StepError
 
 READ_ONLY = ("super_read_only", "read_only")
@@ -46,6 +47,9 @@ def read_lockouts(connection: Connection, variables: Mapping[str, str], write_er
 
 def reset_lockouts(connection: Connection, names: Collection[str]) -> None:
     for name in names:
+        if name == FENCE:
+            query(connection, ENABLE_SQL)
+            continue
         query(connection, f"SET GLOBAL {name} = %s", ["" if name == INIT_CONNECT else "OFF"])
         if name not in READ_ONLY:  # Every server must start read-only. The group lifts that on its primary.
             query(connection, f"RESET PERSIST IF EXISTS {name}")

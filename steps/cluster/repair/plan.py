@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.repair import _fence
 from steps.cluster.repair.errant import find_errant, uuids_of, with_uuids
 from steps.cluster.repair.state import FORCING, Survey
 from steps.core.report.text import counted, join_names
@@ -66,6 +67,7 @@ class Request:
         sole_member: UUID of a server that was a whole group when the repair stopped it. It has every transaction.
         may_force: False after an attempt to force a quorum has failed.
         may_wait: False if there is no time left to wait for the operator.
+        lifts_fence: Whether a cluster that may be read-only on purpose is made writable.
     """
 
     accept_unreachable: bool = False
@@ -75,6 +77,7 @@ class Request:
     sole_member: str = ""
     may_force: bool = True
     may_wait: bool = True
+    lifts_fence: bool = False
 
 
 @dataclass(frozen=True)
@@ -113,6 +116,13 @@ class Plan:
 
 def make_plan(survey: Survey, request: Request) -> Plan:
     """Return the plan for a cluster. A plan that has refusals must not be carried out."""
+    plan = _plan_group(survey, request)
+    if _fence.is_fenced(survey) and not request.lifts_fence:
+        return replace(plan, refusals=(*plan.refusals, _fence.REFUSAL))
+    return plan
+
+
+def _plan_group(survey: Survey, request: Request) -> Plan:
     servers, groups = survey.servers, survey.groups
     # The server with the most transactions has the newest copy of the metadata.
     newest = max(servers.values(), key=lambda status: len(status.held), default=None)

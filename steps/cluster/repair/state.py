@@ -36,6 +36,7 @@ class Status:
         lock_holders: Sessions whose explicit locks block the applier or all writes.
         channel_errors: The error number of each broken channel in `channels`.
         has_move_channel: Whether it has the channel of `migrate-in`, which a repair may remove.
+        keeps_read_only: Whether the member action that makes a new primary writable is disabled.
     """
 
     view: View
@@ -63,6 +64,7 @@ class Status:
     is_cloning: bool = False
     channel_errors: Mapping[str, int] = field(default_factory=dict)
     has_move_channel: bool = False
+    keeps_read_only: bool = False
 
     @property
     def backlog(self) -> int:

@@ -13,6 +13,7 @@ from steps.clients.kube.pods import name_of
 from steps.clients.mysql.binlog.recent_commits import latest, read_recent_commits
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster._activity.load import ACTION_DISABLED_SQL
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import query_metadata, read_cluster_set
 from steps.cluster.divergence import compare_members
@@ -22,6 +23,7 @@ from steps.cluster.login import router_login
 from steps.cluster.migration.record import last_move
 from steps.cluster.migration.status import CHANNEL as MOVE_CHANNEL
 from steps.cluster.operator.registered import INSTANCES_SQL
+from steps.cluster.repair._fence import FENCE
 from steps.cluster.repair.errant import with_uuids
 from steps.cluster.repair.lockout import LOCK_TIMEOUT, read_lockouts, try_write
 from steps.cluster.repair.pods import judge_pod, node_problem
@@ -227,15 +229,20 @@ def read_status(connection: Connection, pods: Collection[str], write: Callable[[
     )
     # MySQL Shell fences the clusters of a ClusterSet with the same variables.
     is_standalone = status.cluster_set.clusters <= 1
+    if is_standalone and status.single_primary and query(connection, ACTION_DISABLED_SQL):
+        status = replace(status, keeps_read_only=True)
     if status.state != "ONLINE" or not view.has_quorum:
         later = read_lockouts(connection, variables, 0, writes=False) if is_standalone else ()
         return replace(status, later_lockouts=tuple(later))
     writes = status.is_primary and is_standalone and not status.backlog
     error = write() if writes or variables["init_connect"] else 0
     holders = query(connection, _LOCK_HOLDERS) if status.backlog or (writes and error == LOCK_TIMEOUT) else []
+    lockouts = read_lockouts(connection, variables, error, writes=writes) if is_standalone else []
+    if writes and status.keeps_read_only:
+        lockouts.append(FENCE)  # It is last, because MySQL enables the action only on a writable server.
     return replace(
         status,
         write_error=error if writes else 0,
-        lockouts=tuple(read_lockouts(connection, variables, error, writes=writes)) if is_standalone else (),
+        lockouts=tuple(lockouts),
         lock_holders=tuple(session_id for (session_id,) in holders),
     )

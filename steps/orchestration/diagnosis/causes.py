@@ -1,27 +1,30 @@
-"""The causes of an incident that the servers report. The texts are sent to chat, so they never quote a server."""
+"""The causes of an incident that the servers report. The texts are sent to chat, so they quote no values."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from steps.backups.status.divergence import rebuild_advice
+from steps.cluster._activity.load import MEMBER_ACTION
+from steps.cluster._activity.model import MemberActivity
+from steps.cluster._stalls.cures import Cures
+from steps.cluster._stalls.names import MAX_NAMES
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
 from steps.cluster.login import WRONG_PASSWORD, Login
-from steps.cluster.operator.accounts import sql_command
+from steps.cluster.repair._fence import FENCE, is_fenced
 from steps.cluster.repair.lockout import LOCK_TIMEOUT
 from steps.cluster.repair.state import Survey
 from steps.cluster.resource import Cluster
 from steps.cluster.secret_advice import disagreement_advice
-from steps.core.advice import Advice, check_cluster
-from steps.core.report.text import counted, join_names
+from steps.core.advice import Advice
+from steps.core.report.text import counted, join_names, sentence
 from steps.core.submission import submit
 
 
 def then_check(action: str, reason: str, cluster: str, namespace: str, *commands: str) -> Advice:
     """Return advice for a person, which ends with the command that diagnoses the cluster again."""
-    check = check_cluster(cluster).command(namespace)
-    text = "\n".join([f"{action}, then check the cluster again:", *commands, check])
-    return Advice(reason=reason, manual=text, waits=False, cluster=cluster)
+    return Cures(cluster, namespace).by_hand(action, reason, *commands)
 
 
 def wait_then_check(action: str, reason: str, cluster: str, namespace: str) -> Advice:
@@ -43,7 +46,7 @@ def rejected_secret(cluster: Cluster, login: Login) -> list[Finding]:
     return [Finding("root Secret", CRITICAL, seen, "backups and most runbooks cannot log in", advice=advice)]
 
 
-def blocked_primary(survey: Survey, namespace: str) -> list[Finding]:
+def blocked_primary(survey: Survey, namespace: str, activity: Sequence[MemberActivity] = ()) -> list[Finding]:
     """Report a primary whose writes wait for its backlog or for a global read lock."""
     findings = []
     for pod, status in survey.servers.items():
@@ -54,13 +57,18 @@ def blocked_primary(survey: Survey, namespace: str) -> list[Finding]:
         else:
             continue
         reason = f"Writes wait, because {seen}."
-        if status.lock_holders:
-            action = "End the sessions that hold the locks, which rolls back their open transactions"
-            command = sql_command(namespace, pod, "; ".join(f"KILL {each}" for each in status.lock_holders))
-            advice = then_check(action, reason, survey.cluster, namespace, command)
+        member = next((each for each in activity if each.pod == pod), MemberActivity(pod=pod))
+        holders = [member.sessions[each] for each in status.lock_holders if each in member.sessions]
+        if holders:
+            cures = Cures(survey.cluster, namespace).of_sessions(member, holders)
+            advice = [replace(each, reason=f"{reason} {each.reason}") for each in cures]
+        elif status.lock_holders:
+            names = ",".join(f"{pod}:{each}" for each in status.lock_holders[:MAX_NAMES])
+            reason += " This dry run shows the sessions that hold the locks."
+            advice = [submit("end-sessions", reason, cluster=survey.cluster, sessions=names, dry_run=True)]
         else:
-            advice = wait_then_check("Wait for it without restarting the server", reason, survey.cluster, namespace)
-        findings.append(Finding(check, CRITICAL, seen, "the statements of applications wait", advice=[advice]))
+            advice = [wait_then_check("Wait for it without restarting the server", reason, survey.cluster, namespace)]
+        findings.append(Finding(check, CRITICAL, seen, "the statements of applications wait", advice=advice))
     return findings
 
 
@@ -68,7 +76,9 @@ def lockouts(survey: Survey, cluster: Cluster) -> list[Finding]:
     """Report the settings that keep applications from connecting or writing, although root may still do so."""
     findings = []
     for pod, status in survey.servers.items():
-        if status.lockouts:
+        if FENCE in status.lockouts:
+            findings.append(_write_fence(survey))
+        elif status.lockouts:
             seen = f"{pod} has {join_names(status.lockouts)} set or persisted"
             impact = "applications cannot use this server, now or after its next restart"
             advice = submit("repair-cluster", f"{seen}.", cluster=survey.cluster, dry_run=False)
@@ -78,6 +88,17 @@ def lockouts(survey: Survey, cluster: Cluster) -> list[Finding]:
             both = disagreement_advice(cluster.namespace, cluster, "router")
             findings.append(Finding("Router Secret", CRITICAL, seen, "a new Router cannot start", advice=both))
     return findings
+
+
+def _write_fence(survey: Survey) -> Finding:
+    seen = f"the member action {MEMBER_ACTION} is disabled"
+    if is_fenced(survey):
+        reason = "The cluster may be fenced on purpose. This dry run shows how to make it writable."
+        advice = submit("repair-cluster", reason, cluster=survey.cluster, accept="write-fence", dry_run=True)
+        seen += ", and the primary is read-only"
+        return Finding("write fence", CRITICAL, seen, "applications cannot write", advice=[advice])
+    advice = submit("repair-cluster", sentence(seen), cluster=survey.cluster, dry_run=False)
+    return Finding("write fence", CRITICAL, seen, "the next primary will stay read-only", advice=[advice])
 
 
 def clones(survey: Survey, namespace: str) -> list[Finding]:

@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from steps.backups.status.divergence import diverged_findings
+from steps.cluster._activity.model import MemberActivity
 from steps.cluster.client import Kube
 from steps.cluster.divergence import MemberComparison, compare_members
-from steps.cluster.health._saturation import judge_full_members, read_full_members
 from steps.cluster.health.events import check_events
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, advice_of
 from steps.cluster.health.members import judge_saturation
@@ -20,6 +20,7 @@ from steps.cluster.repair.survey import Surveyor
 from steps.cluster.waiting import ClusterSnapshot, read_cluster
 from steps.core.advice import Advice
 from steps.orchestration.diagnosis import causes, group
+from steps.orchestration.diagnosis._sessions import read_session_causes
 from steps.orchestration.diagnosis.resources import read_resources
 
 _CONSEQUENCES = (
@@ -42,6 +43,7 @@ class Diagnosis:
     advice: Sequence[Advice] = ()
     errant: Mapping[str, str] | None = None
     comparison: MemberComparison = field(default_factory=MemberComparison)
+    activity: Sequence[MemberActivity] = ()
 
     def explain(self, findings: Sequence[Finding]) -> list[Finding]:
         """Put the causes before other findings, and replace the advice of those that are only consequences."""
@@ -80,17 +82,16 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
     # A rejected root Secret prevents a repair only if the operator's account cannot be used either.
     blocking_secret = [] if login.is_operator else secret
     bypassed_secret = secret if login.is_operator else []
+    sessions = read_session_causes(kube, snapshot, survey, credentials, timeout)
     obstacles = [
         *blocking_secret,
         *resources.exhausted.values(),
+        *causes.blocked_primary(survey, namespace, sessions.members),
+        *sessions.stalls,
         *judge_saturation(snapshot.topology, namespace),
-        *causes.blocked_primary(survey, namespace),
+        *sessions.hidden_servers,
     ]
-    lockouts = causes.lockouts(survey, cluster)
-    full = read_full_members(snapshot.topology, credentials, timeout)
-    # A repair would take a full server that the survey has missed for a failed one.
-    obstacles += judge_full_members(cluster.name, [pod for pod in full if pod not in survey.servers], namespace)
-    lockouts += judge_full_members(cluster.name, [pod for pod in full if pod in survey.servers], namespace)
+    lockouts = [*causes.lockouts(survey, cluster), *sessions.refusals]
     clones = causes.clones(survey, namespace)
     diverged: list[Finding] = []
     events: list[Finding] = []
@@ -118,5 +119,5 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
         new_volume_advice(cluster, resources.deleted_claims, plan.source, "A deleted claim needs a rebuild."),
     )
     found = [*obstacles, *lockouts, *bypassed_secret, *clones, *diverged]
-    found += [*resources.warnings, *causes.broken_channels(survey), *events]
-    return Diagnosis(found, next(filter(None, stages), []), errant, comparison)
+    found += [*sessions.warnings, *resources.warnings, *causes.broken_channels(survey), *events]
+    return Diagnosis(found, next(filter(None, stages), []), errant, comparison, sessions.members)

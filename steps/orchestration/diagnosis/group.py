@@ -6,6 +6,7 @@ from collections.abc import Container
 from dataclasses import replace
 
 from steps.cluster.health.outage import OVERDUE_MINUTES
+from steps.cluster.repair import _fence
 from steps.cluster.repair.errant import with_uuids
 from steps.cluster.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan, replaced, unfenced
 from steps.cluster.repair.state import Survey
@@ -22,6 +23,13 @@ def is_futile(action: Action, to_rebuild: Container[str | None]) -> bool:
 
 def repair_advice(survey: Survey, request: Request, plan: Plan, resources: Resources, namespace: str) -> list[Advice]:
     """Return the ways to a running group, or nothing if `plan` has nothing to do."""
+    if _fence.is_fenced(survey) and not request.lifts_fence:
+        request = replace(request, lifts_fence=True)
+        plan = make_plan(survey, request)
+    return _ways_to_repair(survey, request, plan, resources, namespace)
+
+
+def _ways_to_repair(survey: Survey, request: Request, plan: Plan, resources: Resources, namespace: str) -> list[Advice]:
     if not plan.refusals:
         is_stuck = any(status.rejects_members for status in survey.servers.values())
         return [run_advice(survey, request, plan, namespace)] if plan.actions or is_stuck else []
@@ -69,15 +77,22 @@ def run_advice(survey: Survey, request: Request, plan: Plan, namespace: str) -> 
         parts.append(f"could be lost: {'; '.join(losses)}")
     if plan.spreads:
         parts.append(f"spreads to all members: {'; '.join(plan.spreads)}")
+    accepted = ["unreachable"] if request.accept_unreachable else []
+    if request.lifts_fence:
+        accepted.append(_fence.ACCEPT)
+        parts.append("the cluster may be fenced on purpose, because another one has taken over its writes")
     advice = submit(
         "repair-cluster",
         " ".join(map(sentence, parts)),
         Risk.DATA_LOSS if losses or plan.spreads else Risk.NONE,
         cluster=survey.cluster,
         from_=request.winner or None,
-        accept="unreachable" if request.accept_unreachable else None,
+        accept=",".join(accepted) or None,
         dry_run=False,
     )
+    if request.lifts_fence and not request.fenced:
+        action = "Make sure that no other cluster takes the application's writes"
+        return manual(f"{action}. Then run:\n{advice.command(namespace)}", advice.reason, advice.risk)
     if not request.fenced:
         return advice
     fenced = sorted(request.fenced)

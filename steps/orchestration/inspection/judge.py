@@ -88,25 +88,11 @@ def _unread_primary(inspection: Inspection) -> list[Finding]:
     ]
 
 
-def _group_action(inspection: Inspection) -> list[Finding]:
-    stages = [f"{server.pod}: {server.group_action}" for server in inspection.servers if server.group_action]
-    if not stages:
-        return []
-    seen = f"a change of the primary or the mode is pending ({'; '.join(stages)})"
-    impact = "it cannot be cancelled, and takes effect when the transactions that it waits for have ended"
-    action = (
-        "if it lasts, find the oldest transactions in information_schema.innodb_trx on the old and the new primary, "
-        "and let their clients finish them, or roll them back with KILL; then run check-cluster again"
-    )
-    return [Finding("group action", WARNING, seen, impact, action)]
-
-
 DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
     "divergence": lambda inspection: judge_divergence(inspection.comparison),
     "mode": lambda inspection: members.judge_mode(inspection.servers, inspection.facts.topology),
     "servers": lambda inspection: servers.judge_silence(inspection.servers),
     "unread primary": _unread_primary,
-    "group action": _group_action,
     "lag": lambda inspection: servers.judge_lag(inspection.servers),
     "settings": lambda inspection: config_drift.judge_members_settings(inspection.servers),
     "configuration": _configuration,

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING
 from steps.cluster.health.servers import answering
+from steps.orchestration.inspection._session_values import session_values
 from steps.orchestration.inspection.examine import CheckedCluster
 
 LEVELS = {OK: 0, WARNING: 1, CRITICAL: 2}
@@ -25,7 +26,20 @@ class Gauge:
 
 def gauges(one: CheckedCluster) -> list[Gauge]:
     """Return a cluster's gauges, omitting unknown values."""
-    return list(_gauges(one))
+    return [*_gauges(one), *_session_gauges(one)]
+
+
+def _session_gauges(checked: CheckedCluster) -> Iterator[Gauge]:
+    diagnosis = checked.inspection.diagnosis
+    if all(each.error for each in diagnosis.activity):
+        return
+    values = session_values(diagnosis)
+    labels = {"cluster": checked.name}
+    yield Gauge("tiphys_cluster_stalls", "locks and Routers that stop clients", values.stalls, labels)
+    yield Gauge("tiphys_cluster_blocked_sessions", "sessions that wait in a stall", values.blocked_sessions, labels)
+    description = "age of the application's oldest transaction"
+    yield Gauge("tiphys_cluster_oldest_transaction_seconds", description, values.oldest_transaction, labels)
+    yield Gauge("tiphys_cluster_history_length", "longest history list of a member", values.history_length, labels)
 
 
 def _gauges(checked: CheckedCluster) -> Iterator[Gauge]:  # noqa: C901

@@ -13,6 +13,7 @@ from pathlib import Path
 import click
 
 from steps.backups.status.backups import BackupStatus
+from steps.cluster._stalls.findings import CHECKS as SESSION_CHECKS
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, Finding, advice_of, first, health
 from steps.core import advice, polling
 from steps.core.declare import artifact, parameter
@@ -20,6 +21,7 @@ from steps.core.errors import FoundCritical, FoundWarning, StepError
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.orchestration.inspection import metrics, report, triggers
+from steps.orchestration.inspection._session_values import session_values
 from steps.orchestration.inspection.examine import CheckedCluster
 from steps.orchestration.inspection.metrics import LEVELS
 from steps.orchestration.inspection.report import Missing
@@ -116,7 +118,9 @@ def write_reports(
         click.echo(text)
     problems = [(cluster.name, finding) for cluster in examined for finding in cluster.of(CRITICAL, WARNING)]
     problems += missing
-    causes = {finding.check for cluster in examined for finding in cluster.inspection.diagnosis.causes}
+    diagnosed = [finding for cluster in examined for finding in cluster.inspection.diagnosis.causes]
+    # A warning about sessions is common, and does not explain a critical finding.
+    causes = {each.check for each in diagnosed if each.severity == CRITICAL or each.check not in SESSION_CHECKS}
     less_urgent = {cluster.name for cluster in examined if cluster.health != CRITICAL}
     problems.sort(key=lambda pair: (pair[0] in less_urgent, pair[1].check not in causes, pair[1].severity != CRITICAL))
     worst = health([finding for _, finding in problems])
@@ -237,6 +241,10 @@ class ClusterMetrics:
     backup_max_age: int = 0
     backup_timestamp: int = BACKUP_UNKNOWN
     created: int = 0
+    stalls: int = 0
+    blocked_sessions: int = 0
+    oldest_transaction: int = 0
+    history_length: int = 0
 
 
 KEYS = tuple(item.name.replace("_", "-") for item in fields(ClusterMetrics))
@@ -260,6 +268,7 @@ def cluster_metrics(examined: Sequence[CheckedCluster], missing: Missing, unchec
             unknown=len(one.of(UNKNOWN)),
             members_online=one.inspection.facts.topology.online,
             **_backup_values(one.inspection.protection),
+            **session_values(one.inspection.diagnosis)._asdict(),
         )
         for one in examined
     ]

@@ -12,6 +12,7 @@ from pathlib import Path
 import click
 
 from steps.cluster import client
+from steps.cluster._stalls.screen import screen
 from steps.cluster.health.finding import OK, unknown
 from steps.cluster.policy.auto_repair import RepairPolicy
 from steps.cluster.policy.declared import with_declared
@@ -26,6 +27,7 @@ from steps.core.parameters import NAMESPACE_NAME, Text
 from steps.core.parameters.spelling import duration_seconds
 from steps.orchestration.diagnosis.diagnose import Diagnosis
 from steps.runbooks.incident_report import present, report
+from steps.runbooks.incident_report._stalls import with_stall
 from steps.runbooks.incident_report.cause import Cause, diagnose
 from steps.runbooks.incident_report.collect import OPERATOR, Collector
 from steps.runbooks.incident_report.evidence import Evidence
@@ -104,7 +106,9 @@ def incident_report(options: IncidentReportOptions) -> IncidentReportOutputs:
     redactor = Redactor(collector.secrets | inline_secrets(objects))
     run = os.environ.get("TIPHYS_WORKFLOW", "")
     reason = redactor.text(options.reason or "")[:REASON_LENGTH]
-    document = report.document(evidence, _diagnose(evidence), findings, reason, run, redactor, diagnosis.advice)
+    cause = with_stall(_diagnose(evidence), diagnosis.causes)
+    document = report.document(evidence, cause, findings, reason, run, redactor, diagnosis.advice)
+    document["sessions"] = redactor.data(screen(diagnosis.activity)) if diagnosis.activity else []
     entries = diagnosis.next(cluster, findings)
     if not entries and document["health"] != OK:
         entries = [advice.manual(document["advice"], document["summary"])]

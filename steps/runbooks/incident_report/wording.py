@@ -90,6 +90,18 @@ _TEXTS = {
         "{pods} reached max_connections, so clients get error 1040",
         "Look for a connection pool that leaks or is too large, and for statements that wait for a lock.",
     ),
+    Kind.STALLED: (
+        "Clients wait for a session that holds a lock or a transaction",
+        "The report shows who blocks whom. A restart or a failover is not needed.",
+    ),
+    Kind.ROUTER_FULL: (
+        "A Router has reached its limit of connections, so clients get error 1040",
+        "Look for a connection pool that leaks or is too large.",
+    ),
+    Kind.HOST_BLOCKED: (
+        "A Router has blocked a host, whose clients get error 1129",
+        "The Router blocks the host again unless its monitor is corrected.",
+    ),
     Kind.OWN_RUN: ("", "Check the result of that run with `tiphys logs {detail} -n {namespace}`."),
     Kind.UNKNOWN: ("", "Read the timeline in the report, and its list of what was not collected."),
     Kind.NONE: (

@@ -12,7 +12,7 @@ from steps.core.report.text import join_names
 def restricted(survey: Survey, request: Request, plan: Plan) -> Plan:
     """Return the plan without the actions that lift a setting, and with a refusal for each decision that it needs."""
     reasons = []
-    if request.accept_unreachable or request.winner or request.fenced:
+    if request.accept_unreachable or request.lifts_fence or request.winner or request.fenced:
         reasons.append("use accept, from or fenced")
     if plan.spreads or (plan.losses and not plan.is_running):
         reasons.append("discard or spread transactions")

@@ -17,6 +17,7 @@ from steps.cluster.health.finding import Finding, advice_of
 from steps.cluster.login import Login, find_login
 from steps.cluster.options import RunOptions, accepted_findings, finding_names
 from steps.cluster.policy.declared import with_declared
+from steps.cluster.repair import _fence
 from steps.cluster.repair.plan import Plan as Repairs
 from steps.cluster.repair.plan import Request, make_plan
 from steps.cluster.repair.state import Survey
@@ -72,7 +73,8 @@ class RepairOptions(RunOptions):
     accept: str | None = option_field(
         type=finding_names(UNREACHABLE),
         default=None,
-        help="Loss to accept. unreachable: go on although transactions may exist that no responding member has.",
+        help="Loss to accept. unreachable: go on although transactions may exist that no responding member has. "
+        "write-fence: make a cluster writable that may be fenced on purpose.",
     )
     winner: str | None = option_field(_from_option)
     fenced: str | None = option_field(
@@ -271,8 +273,10 @@ def repair_cluster(options: RepairClusterOptions) -> RepairClusterOutputs:
 
 def _request(cluster: Cluster, options: RepairOptions) -> Request:
     """Check the parameters against the cluster. Raise Refused if the cluster is being deleted."""
+    accepted = accepted_findings(options.accept, [UNREACHABLE, _fence.ACCEPT])
     request = Request(
-        accept_unreachable=UNREACHABLE in accepted_findings(options.accept, [UNREACHABLE]),
+        accept_unreachable=UNREACHABLE in accepted,
+        lifts_fence=_fence.ACCEPT in accepted,
         winner=_pod(cluster, "from", options.winner) if options.winner else "",
         fenced=frozenset(_pod(cluster, "fenced", name) for name in (options.fenced or "").split(",") if name),
     )

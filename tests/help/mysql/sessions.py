@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from concurrent.futures import wait
 from contextlib import closing, contextmanager, suppress
+from itertools import groupby
 
 import mysql.connector
 
@@ -40,9 +41,11 @@ class Sessions:
         return connection.connection_id, result
 
     def end(self):
-        for server, connection in reversed(self._open):
-            with closing(server.connect()) as root, suppress(mysql.connector.Error):
-                query(root, f"KILL {connection.connection_id}")
+        for server, opened in groupby(reversed(self._open), key=lambda pair: pair[0]):
+            with closing(server.connect()) as root:
+                for _, connection in opened:
+                    with suppress(mysql.connector.Error):
+                        query(root, f"KILL {connection.connection_id}")
         # A thread that reads from a closed socket could take data from the next one with the same descriptor.
         wait(self._running, 120)
         for _, connection in self._open:

@@ -31,7 +31,9 @@ STORAGE_CLASS = "conformance"
 RUN_SECONDS = 900
 ACCOUNTS = "SELECT user, host, SHA2(CONCAT(authentication_string, IFNULL(user_attributes, '')), 224) FROM mysql.user"
 TABLES = f"SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema NOT IN ({SYSTEM_SCHEMAS})"
+LEAKED_SESSIONS = "SELECT id FROM performance_schema.processlist WHERE user = 'leaky'"
 QUERIES = [
+    ("sessions", LEAKED_SESSIONS),
     ("data", f"SELECT schema_name FROM information_schema.schemata WHERE schema_name NOT IN ({SYSTEM_SCHEMAS})"),
     ("data", f"{ACCOUNTS} WHERE user NOT REGEXP {SYSTEM_USERS}"),
     # Each server has its own salt until it is cloned, so a new hash does not always mean a new password.

@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 
 from steps.clients.kube.pods import name_of
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster.operator.names import data_claim
 from steps.cluster.operator.resources import server_resources
@@ -17,7 +17,7 @@ from tests.help.local.platform import own_subnet
 from tests.help.mysql.moving_shop import open_shop, repeating, secret_of, source_server, sql
 from tests.help.scenarios.platform_run import UNSYNCED, wait_for
 from tests.help.scenarios.shop_writers import connect
-from tests.scenarios.conformance.conformance_cluster import Subject
+from tests.scenarios.conformance.conformance_cluster import LEAKED_SESSIONS, Subject
 from tiphys.local.mysql.packages import find
 
 ROWS = 1000
@@ -144,6 +144,17 @@ def prune_backups(subject, _):
     return Situation({"max-count": 1})
 
 
+def end_sessions(subject, cleanup):
+    login = Credentials("leaky", "Leaky-password-1")
+    with connect(subject.platform, subject.name) as connection:
+        query(connection, f"CREATE USER IF NOT EXISTS leaky IDENTIFIED BY '{login.password}'")
+    wait_for(lambda: all(subject.everywhere("SELECT 1 FROM mysql.user WHERE user = 'leaky'")), "the account")
+    primary = subject.wait_until_healthy().primary
+    for _ in range(20):
+        cleanup.enter_context(session(primary.address, SERVER_PORT, login))
+    return Situation({"account": "leaky", "idle-seconds": 0}, lambda: not any(subject.everywhere(LEAKED_SESSIONS)))
+
+
 def purge_binlogs(subject, _):
     subject.everywhere("FLUSH LOCAL BINARY LOGS")
     return Situation({"keep": 0}, all_replaced(subject, "binary logs"))
@@ -235,6 +246,7 @@ SITUATIONS = {
     "failover-drill": lambda *_: Situation({"fault": "partition", "hold-seconds": 15, **QUICK_DRILL}),
     "game-day": lambda *_: Situation({"drills": "switchover:max-write-downtime-seconds=300"}),
     "import-sql": import_sql,
+    "end-sessions": end_sessions,
     "migrate-in": migrate_in,
     "node-drain-drill": lambda *_: Situation({"hold-seconds": 1, **QUICK_DRILL}),
     "prune-backups": prune_backups,

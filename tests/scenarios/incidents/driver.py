@@ -46,6 +46,9 @@ def act_by_hand(site, entry):
             assert words[5:] == ["-n", site.kube.namespace]
             for pod in site.kube.all("pods", words[4]):
                 site.kube.delete("pods", pod["metadata"]["name"])
+        elif words[:3] == ["kubectl", "delete", "pod"]:
+            assert words[4:] == ["-n", site.kube.namespace]
+            site.kube.delete("pods", words[3])
         if words[:2] == ["kubectl", "exec"]:
             # The local platform's containers have no client.
             assert words[3:-1] == ["-n", site.kube.namespace, "-c", "mysql", "--", "mysql", "-u", "localroot", "-e"]

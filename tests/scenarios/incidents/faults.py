@@ -44,12 +44,12 @@ def offline_after_restart(site):
 
 def read_lock(site):
     site.hold(site.primary, "FLUSH TABLES WITH READ LOCK")
-    site.by_hand["End the sessions"] = site.write
 
 
 def too_many_connections(site):
     for _ in range(50):
-        site.stack.enter_context(session(site.kube.service_address(site.name), ROUTER_RW_PORT, APPLICATION))
+        client = site.stack.enter_context(session(site.kube.service_address(site.name), ROUTER_RW_PORT, APPLICATION))
+        query(client, "BEGIN")  # These connections are in use, unlike those of a pool that leaks.
     site.sql(site.primary, "SET GLOBAL max_connections = 30")
 
     def recover():
@@ -62,18 +62,13 @@ def too_many_connections(site):
 
 
 def backlog(site):
-    for pod in (site.second, site.third):
-        site.hold(pod, "FLUSH TABLES app.orders WITH READ LOCK")
+    holders = {pod: site.hold(pod, "FLUSH TABLES app.orders WITH READ LOCK") for pod in (site.second, site.third)}
     site.write()
     site.sql(site.primary, STOP)
     wait_for(lambda: getattr(site.topology().primary, "pod", "") in site.pods[1:], "the election")
-
-    def recover():
-        site.write()
-        site.stack.close()
-        site.wait_for_operator()
-
-    site.by_hand["End the sessions"] = recover
+    # Only the new primary's lock is part of the incident.
+    [secondary] = [each for each in site.pods[1:] if each != site.topology().primary.pod]
+    query(holders[secondary], "UNLOCK TABLES")
 
 
 def changed_secret(site):

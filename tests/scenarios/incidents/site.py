@@ -23,8 +23,11 @@ SETUP = (
     "CREATE SCHEMA app",
     "CREATE TABLE app.orders (id BIGINT PRIMARY KEY, n INT NOT NULL DEFAULT 0)",
     "INSERT INTO app.orders (id) VALUES (0)",
+    "CREATE TABLE app.stock LIKE app.orders",
+    "INSERT INTO app.stock (id) VALUES (0)",
+    "CREATE TABLE app.notes (id BIGINT PRIMARY KEY)",
     f"CREATE USER app IDENTIFIED BY '{APPLICATION.password}'",
-    "GRANT SELECT, INSERT ON app.* TO app",
+    "GRANT SELECT, INSERT, UPDATE, ALTER, LOCK TABLES ON app.* TO app",
 )
 
 
@@ -34,7 +37,7 @@ class Site:
     def __init__(self, platform, name):
         self.platform, self.kube, self.name = platform, platform.kube, name
         root = root_credentials(self.kube, self.kube.cluster(name))
-        self.admin = replace(operator_login(self.kube, name, root), eventual=True)
+        self.admin = replace(operator_login(self.kube, name, root), eventual=True, waits_if_full=True)
         self.ids, self.acknowledged = itertools.count(1), set()
         self.find_roles()
         self.sql(self.primary, *SETUP)
@@ -71,7 +74,10 @@ class Site:
         return False
 
     def hold(self, pod, statement):
-        query(self.stack.enter_context(self.session(pod)), statement)
+        root = root_credentials(self.kube, self.kube.cluster(self.name))
+        connection = self.stack.enter_context(self.session(pod, root))
+        query(connection, statement)
+        return connection
 
     def write_locally(self, pod, *statements):
         self.sql(pod, "SET GLOBAL super_read_only = OFF", *statements, "SET GLOBAL super_read_only = ON")

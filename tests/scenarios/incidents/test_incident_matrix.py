@@ -13,6 +13,7 @@ from tests.help.scenarios.platform_run import UNSYNCED
 from tests.help.scenarios.resource_faults import MEMORY, limited_cluster
 from tests.help.suite.selection import soak_but
 from tests.scenarios.incidents import faults as f
+from tests.scenarios.incidents import stalls as s
 from tests.scenarios.incidents.automatic import allowing_repairs, repair_after
 from tests.scenarios.incidents.driver import end_incident
 from tests.scenarios.incidents.site import Site
@@ -21,6 +22,7 @@ pytestmark = [pytest.mark.both_versions, pytest.mark.timeout(1500)]
 
 REPAIR, ROTATE, BACKUP, REBUILD = "repair-cluster", "rotate-credentials", "backup", "rebuild-member"
 PURGE, RESIZE, RESOURCES = "purge-binlogs", "resize-storage", "set-resources"
+END = "end-sessions"
 READ_ONLY = f.locked_out("GLOBAL read_only = ON")
 
 CLUSTERS = {"small": {}, "small-one": {"servers": 1}, "tight": {"memory": MEMORY}}
@@ -34,7 +36,16 @@ INCIDENTS = {
     "offline-after-restart": ("plain", [f.offline_after_restart], "lock-out", [REPAIR]),
     "read-only-transactions": ("plain", [f.locked_out("GLOBAL transaction_read_only = ON")], "lock-out", [REPAIR]),
     "init-connect": ("plain", [f.locked_out("PERSIST init_connect = 'CALL absent.audit()'")], "lock-out", [REPAIR]),
-    "read-lock": ("plain", [f.read_lock], "read lock", []),
+    "read-lock": ("plain", [f.read_lock], "read lock", [END]),
+    "stall:lock-pile-up": ("plain", [s.bystander, s.lock_pile_up], "lock waits", [END]),
+    "stall:lock-pile-up+full": ("plain", [s.bystander, s.lock_pile_up, s.no_free_connection], "lock waits", [END]),
+    "stall:leaking-pool": ("plain", [s.bystander, s.leaking_pool], "connections", [END]),
+    "stall:flow-control": ("plain", [s.bystander, s.flow_control], "flow control", [END]),
+    "stall:forgotten-transaction": ("plain", [s.bystander, s.forgotten_transaction], "lock waits", [END]),
+    "stall:blocked-host": ("plain", [s.blocked_host], "blocked hosts", []),
+    "stall:full-router": ("plain", [s.bystander, s.full_router], "router connections", [END]),
+    "stall:member-action": ("plain", [s.bystander, s.disabled_member_action], "write fence", [REPAIR]),
+    "stall:write-fence": ("plain", [s.bystander, s.disabled_member_action, s.write_fence], "write fence", []),
     "too-many-connections": ("plain", [f.too_many_connections], "", []),
     "broken-channel": ("plain", [f.broken_channel], "", []),
     "changed-secret": ("plain", [f.changed_secret], "root Secret", [ROTATE]),
@@ -43,7 +54,7 @@ INCIDENTS = {
     "member-left": ("plain", [f.member_left], "members", [REPAIR]),
     "outage": ("plain", [f.outage], "quorum", [REPAIR]),
     "outage+changed-secret": ("plain", [f.outage, f.changed_secret], "root Secret", [REPAIR, ROTATE]),
-    "backlog": ("plain", [f.backlog], "backlog", []),
+    "backlog": ("plain", [f.backlog], "backlog", [END]),
     "outage+errant-write": ("plain", [f.outage, f.errant_write], "quorum", [REPAIR, BACKUP, REBUILD]),
     "errant-write": ("plain", [f.member_left, f.errant_write], "errant transactions", [BACKUP, REBUILD]),
     "shifted-member": ("plain", [f.shifted_member], "", [BACKUP, REBUILD]),
@@ -68,7 +79,7 @@ INCIDENTS = {
     "out-of-memory": ("tight", [f.out_of_memory], "memory", [RESOURCES]),
     "only-server-out-of-memory": ("tight-one", [f.out_of_memory], "memory", [RESOURCES]),
 }
-QUICK = ("init-connect", "read-only+changed-secret", "member-left")
+QUICK = ("init-connect", "read-only+changed-secret", "member-left", "stall:lock-pile-up")
 
 
 class Sites:

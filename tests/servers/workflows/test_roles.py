@@ -84,6 +84,7 @@ ACCOUNTS_BY_MODULE = {
     "backups/status/divergence.py": [BACKUPS],
     # With other accounts, the diagnosis omits what it may not read.
     "cluster/health/read_volumes.py": [RUNBOOKS, VERIFICATIONS, "tiphys-repairs"],
+    "cluster/_stalls/routers.py": [RUNBOOKS, "tiphys-repairs", INCIDENTS],
     "orchestration/diagnosis/resources.py": [RUNBOOKS, "tiphys-repairs", INCIDENTS],
     "orchestration/diagnosis/diagnose.py": [RUNBOOKS, BACKUPS, REBUILDS, INCIDENTS],
     "orchestration/diagnosis/follow_up.py": [RUNBOOKS, BACKUPS, REBUILDS, CONFIG, UPGRADES, VERIFICATIONS, GAME_DAYS],

@@ -3,7 +3,11 @@
 from tests.help import PROJECT
 from tests.help.record_api import public_modules
 
-NEW_PUBLIC_MODULES: set[str] = set()
+NEW_PUBLIC_MODULES: set[str] = {
+    "steps.runbooks.end_sessions",
+    "steps.runbooks.end_sessions.runbook",
+    "workflows.end_sessions",
+}
 """The modules that are public on purpose, and that no release has recorded yet."""
 
 

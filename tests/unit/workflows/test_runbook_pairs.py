@@ -180,7 +180,7 @@ def test_run_that_waits_for_approval_holds_no_lock_and_queues_again_afterwards(n
     assert other.works
     run.script = lambda node, pod: End() if node.endswith("answer(0)") else None
     run.workflow = merge(run.workflow, resume_patch(run.workflow, {"approve": "YES"}))
-    assert not run.works
+    assert run.works == (name == "end-sessions")  # It must not queue behind the run that is stuck.
     other.script = lambda node, pod: End(outputs=OUTPUTS)
     other.go()
     assert run.works

@@ -311,6 +311,10 @@ spec:
           - name: backup-max-age
           - name: backup-timestamp
           - name: created
+          - name: stalls
+          - name: blocked-sessions
+          - name: oldest-transaction
+          - name: history-length
           - name: checked-at
       metrics:
         prometheus:
@@ -415,6 +419,46 @@ spec:
                 value: '{{workflow.namespace}}'
               - key: cluster
                 value: '{{inputs.parameters.cluster}}'
+          - name: tiphys_cluster_stalls
+            gauge:
+              realtime: false
+              value: '{{inputs.parameters.stalls}}'
+            help: Number of locks and Routers that stopped clients at the last check.
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+              - key: cluster
+                value: '{{inputs.parameters.cluster}}'
+          - name: tiphys_cluster_blocked_sessions
+            gauge:
+              realtime: false
+              value: '{{inputs.parameters.blocked-sessions}}'
+            help: Number of sessions that waited in a stall at the last check.
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+              - key: cluster
+                value: '{{inputs.parameters.cluster}}'
+          - name: tiphys_cluster_oldest_transaction_seconds
+            gauge:
+              realtime: false
+              value: '{{inputs.parameters.oldest-transaction}}'
+            help: Age of the application's oldest open transaction at the last check, in seconds.
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+              - key: cluster
+                value: '{{inputs.parameters.cluster}}'
+          - name: tiphys_cluster_history_length
+            gauge:
+              realtime: false
+              value: '{{inputs.parameters.history-length}}'
+            help: Longest InnoDB history list of a member at the last check.
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+              - key: cluster
+                value: '{{inputs.parameters.cluster}}'
           - name: tiphys_cluster_seen_timestamp_seconds
             gauge:
               realtime: false
@@ -463,6 +507,14 @@ spec:
                   value: '{{item.backup-timestamp}}'
                 - name: created
                   value: '{{item.created}}'
+                - name: stalls
+                  value: '{{item.stalls}}'
+                - name: blocked-sessions
+                  value: '{{item.blocked-sessions}}'
+                - name: oldest-transaction
+                  value: '{{item.oldest-transaction}}'
+                - name: history-length
+                  value: '{{item.history-length}}'
                 - name: checked-at
                   value: '{{=(workflow.outputs?.parameters?.[''checked-at''] ?? '''')}}'
             template: record-metrics

@@ -181,6 +181,50 @@ spec:
           - key: cluster
             value: '{{workflow.parameters.cluster}}'
         when: '{{=status != '''' && (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') != ''''}}'
+      - name: tiphys_cluster_stalls
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') == '''' ? '''' : fromJSON((workflow.outputs?.parameters?.[''cluster-metrics''] ?? ''''))[0][''stalls'']}}'
+        help: Number of locks and Routers that stopped clients at the last check.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') != ''''}}'
+      - name: tiphys_cluster_blocked_sessions
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') == '''' ? '''' : fromJSON((workflow.outputs?.parameters?.[''cluster-metrics''] ?? ''''))[0][''blocked-sessions'']}}'
+        help: Number of sessions that waited in a stall at the last check.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') != ''''}}'
+      - name: tiphys_cluster_oldest_transaction_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') == '''' ? '''' : fromJSON((workflow.outputs?.parameters?.[''cluster-metrics''] ?? ''''))[0][''oldest-transaction'']}}'
+        help: Age of the application's oldest open transaction at the last check, in seconds.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') != ''''}}'
+      - name: tiphys_cluster_history_length
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') == '''' ? '''' : fromJSON((workflow.outputs?.parameters?.[''cluster-metrics''] ?? ''''))[0][''history-length'']}}'
+        help: Longest InnoDB history list of a member at the last check.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') != ''''}}'
       - name: tiphys_cluster_seen_timestamp_seconds
         gauge:
           realtime: false

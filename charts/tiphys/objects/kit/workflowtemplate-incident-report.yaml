@@ -276,7 +276,7 @@ spec:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report.tar.gz'
         parameters:
           - name: cause
-            description: 'Likely cause: cluster-deleted, never-started, node-lost, node-pressure, disk-full, oom-killed, evicted, pod-deleted, probe-killed, crashed, killed, replication-error, start-failed, shut-down, quorum-lost, expelled, primary-switched, connections-full, own-run, unknown, none.'
+            description: 'Likely cause: cluster-deleted, never-started, node-lost, node-pressure, disk-full, oom-killed, evicted, pod-deleted, probe-killed, crashed, killed, replication-error, start-failed, shut-down, quorum-lost, expelled, primary-switched, stalled, connections-full, router-full, host-blocked, own-run, unknown, none.'
             globalName: cause
             valueFrom:
               default: ''

@@ -23,7 +23,7 @@ spec:
       - name: cluster
         description: Name of the InnoDBCluster.
       - name: accept
-        description: 'Loss to accept. unreachable: go on although transactions may exist that no responding member has.'
+        description: 'Loss to accept. unreachable: go on although transactions may exist that no responding member has. write-fence: make a cluster writable that may be fenced on purpose.'
         value: ''
       - name: from
         description: Member whose data is kept if the members' histories conflict or one has errant transactions, as a pod name or an ordinal. Its errant transactions spread to all members.

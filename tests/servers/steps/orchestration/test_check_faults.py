@@ -48,6 +48,7 @@ NET = own_subnet(89)
 ADDRESSES = {f"demo-{number}": f"{NET}.{41 + number}" for number in range(3)}
 LABELS = {"mysql.oracle.com/cluster": "demo", "component": "mysqld"}
 MYCNF = "[mysqld]\nmax_connections=151\nlong-query-time = 10\n"
+LOCK_INSTRUMENT = "UPDATE performance_schema.setup_instruments SET enabled = '{}' WHERE name LIKE '%/sql/mdl'"
 READY = [{"type": "Ready", "status": "True"}]
 ONLINE = {"cluster": {"status": "ONLINE", "onlineInstances": 3}}
 
@@ -331,6 +332,14 @@ FAULTS = [
         CRITICAL,
         "demo-1: super_read_only is OFF",
     ),
+    Fault(
+        "locks are not instrumented",
+        lambda w: sql(w, "0", LOCK_INSTRUMENT.format("NO"), LOCK_INSTRUMENT.format("YES")),
+        "sessions",
+        "sessions",
+        WARNING,
+        "the locks on the primary demo-0",
+    ),
     Fault("pending switch", pending_switch, "group action", "group action", WARNING, "is pending (demo-0: "),
     Fault("lag", lagging, "lag", "lag", WARNING, "demo-1 is applying a transaction that is"),
     Fault("table without a key", keyless, "primary keys", "tables", WARNING, "k.heap"),
@@ -520,7 +529,7 @@ def test_full_primary_is_read_through_the_reserved_connection(world: World, tmp_
         inspection = world.inspect()
         assert_incident_is_full_primary(tmp_path)
     findings = judge.judge_all(inspection)
-    assert (findings[0].severity, findings[0].seen) == (CRITICAL, "demo-0 reached max_connections")
+    assert findings[0].severity == CRITICAL and findings[0].seen.startswith("demo-0 reached max_connections: ")
     assert {finding.check for finding in findings if finding.severity == UNKNOWN} == {"disk"}
 
 

@@ -133,6 +133,9 @@ def verifications_and_drills() -> Iterator[History]:
 def checks() -> Iterator[History]:
     critical = ("ClusterCritical", "check-cluster has 2 critical findings on shop.")
     yield History("critical").kit(critical=2).hourly(cluster="other").fires(*critical, cluster="shop")
+    stalled = ("ClusterStalled", "A lock or a Router stops the clients of shop.")
+    yield History("stalled").kit(stalls=1).fires(*stalled, cluster="shop")
+    yield History("stall-ended").kit(HOURS[:-1], stalls=1).check(END - 10 * MINUTE)
     yield History("warnings").kit(warnings=4, unknown=1)
     older = History("critical-older-kit").set(0, "cluster_findings", 2, severity="critical")
     yield older.fires(*critical, cluster="shop")

@@ -1,0 +1,27 @@
+"""The write fence: with a member action disabled, a new primary stays read-only.
+
+MySQL Shell's `fenceWrites()` uses that if another cluster may have taken over the writes.
+"""
+
+from __future__ import annotations
+
+from steps.cluster._activity.load import MEMBER_ACTION
+from steps.cluster.repair.state import Survey
+
+FENCE = "the write fence"
+"""Its entry in `Status.lockouts`."""
+ACCEPT = "write-fence"
+ENABLE_SQL = f"SELECT group_replication_enable_member_action('{MEMBER_ACTION}', 'AFTER_PRIMARY_ELECTION')"
+REFUSAL = (
+    f"the member action {MEMBER_ACTION} is disabled and no member accepts writes, so the cluster may be fenced on "
+    f"purpose: if no other cluster has taken over its writes, set accept={ACCEPT}"
+)
+
+
+def is_fenced(survey: Survey) -> bool:
+    """Return whether the fence is in effect. If a primary takes writes, it only waits for the next election."""
+    # A server outside the group may have missed a change of the action.
+    pods = [pod for group in survey.groups for pod in group] or list(survey.servers)
+    servers = [survey.servers[pod] for pod in pods]
+    takes_writes = any(each.is_primary and each.view.writable and "read_only" not in each.lockouts for each in servers)
+    return any(each.keeps_read_only for each in servers) and not (takes_writes and survey.groups)

@@ -1,0 +1,1 @@
+"""Ends the sessions that stall a cluster."""
