@@ -223,7 +223,9 @@ def test_own_sessions_of_the_cluster_and_of_tiphys_are_never_ended(sessions, pri
     kube.create("workflows", object_of("Workflow", "backup-1", "argoproj.io/v1alpha1", spec={"entrypoint": "backup"}))
     command = refused.value.advice[0].manual.splitlines()[1]
     assert CliRunner().invoke(cli, shlex.split(command)[1:]).exit_code == 0
-    assert kube.get("workflows", "backup-1")["spec"]["shutdown"] == "Stop"
+    assert (
+        kube.get("workflows", "backup-1")["spec"]["shutdown"] == "Terminate"
+    )  # This run has no pod to clean up after.
     assert router.is_connected() and backup.is_connected()
 
 
@@ -243,6 +245,19 @@ def test_leaked_connections_are_closed_through_the_reserved_connection(sessions,
         finally:
             query(root, "SET GLOBAL max_connections = DEFAULT")
     assert all(each.is_connected() for each in kept) and not any(each.is_connected() for each in leaked)
+
+
+@pytest.mark.variation
+def test_idle_connection_that_begins_a_transaction_after_the_plan_is_kept(sessions, primary, monkeypatch):
+    connection = sessions.hold(primary)
+
+    def begin_first(*arguments):
+        query(connection, "BEGIN")
+        return _kill.close_if_unused(*arguments)
+
+    monkeypatch.setattr(_step, "close_if_unused", begin_first)
+    assert end({"account": "app", "idle-seconds": 0}).summary == "Closed 0 idle connections of app."
+    query(connection, "COMMIT")
 
 
 @pytest.mark.variation
@@ -288,7 +303,7 @@ def test_report_has_the_tree_without_values_and_names_stay_text(sessions, primar
     outputs = call(incident_report, {})
     page = outputs.html.read_text()
     assert (outputs.cause, outputs.health) == ("stalled", "critical") and "end-sessions" in outputs.advice
-    assert "└─ demo-0:" in page and "busy.&lt;b&gt;" in page
+    assert "└─ demo-0:" in page and "busy.&lt;b&gt;" in page and "<code>tiphys submit end-sessions" in page
     for text in (page, outputs.json.read_text(), outputs.advice, show()):
         assert "card-number" not in text and "\x1b" not in text and "{{x" not in text
 
