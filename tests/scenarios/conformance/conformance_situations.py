@@ -103,7 +103,8 @@ def import_sql(subject, cleanup):
     script = f"CREATE TABLE t (id INT PRIMARY KEY);\nINSERT INTO t VALUES {VALUES};\n"
     subject.bucket.put(key := f"imports/{schema}.sql", script.encode())
     cleanup.callback(subject.bucket.delete, key)
-    return Situation({"file": key, "schema": schema}, has_all_rows(subject, f"{schema}.t"))
+    # The rollback removes only a scratch server. As the manual says, the next run drops the staging schemas.
+    return Situation({"file": key, "schema": schema}, has_all_rows(subject, f"{schema}.t"), reverts=False)
 
 
 def migrate_in(subject, cleanup):
@@ -167,7 +168,8 @@ def rebuild_member(subject, _):
         return subject.kube.get("persistentvolumeclaims", data_claim(pod))["metadata"]["uid"]
 
     old = volume()
-    return Situation({"member": pod}, lambda: volume() != old, reverts=False)
+    # A run that follows a killed one can find the pod already deleted.
+    return Situation({"member": pod, "accept": "unreachable"}, lambda: volume() != old, reverts=False)
 
 
 def recover_table(subject, cleanup):

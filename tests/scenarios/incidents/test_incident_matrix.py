@@ -8,6 +8,8 @@ from contextlib import ExitStack
 
 import pytest
 
+from steps.cluster.join_guard_event import reconcile_guard_events
+from steps.cluster.policy.declaration import JOIN_GUARD
 from tests.help.orchestration.notify import receiving, secret
 from tests.help.scenarios.platform_run import UNSYNCED
 from tests.help.scenarios.resource_faults import MEMORY, limited_cluster
@@ -94,6 +96,8 @@ class Sites:
             name = f"oncall{next(self.numbers)}"
             if kind in CLUSTERS:
                 self.stack.enter_context(limited_cluster(self.platform, name, **CLUSTERS[kind]))
+                self.platform.kube.label("innodbclusters", name, {JOIN_GUARD: "on"})  # As deploy-cluster does.
+                assert not reconcile_guard_events(self.platform.kube, name)
             else:
                 self.platform.succeeds("deploy-cluster", cluster=name, routers=1, mycnf=UNSYNCED)
                 self.stack.callback(self.platform.kube.delete, "innodbclusters", name)
