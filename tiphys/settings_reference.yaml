@@ -260,6 +260,9 @@
     tiphys.dev/restored-by: An annotation with the run that finished restoring that physical backup.
     tiphys.dev/recovery-channel-removed: >-
       A pod annotation that makes the operator retry a server which it refused during a point-in-time recovery.
+    tiphys.dev/comparison-progress: An annotation with the progress of `compare-members`, from which a retry continues.
+    tiphys.dev/different-rows: An annotation with the servers in which `compare-members` found different rows.
+    tiphys.dev/local-dump: Marks a scratch cluster whose recovered tables were dumped to a pod's disk.
     tiphys.dev/scratch: The label of a scratch cluster, with the run that will delete it.
     tiphys.dev/requested-at: An annotation with the time at which a scratch cluster was requested.
     tiphys.dev/workflow: An annotation of a MySQLBackup, with the run that requested it.
@@ -274,8 +277,6 @@
       `check` or `auto-repair`.
     tiphys.dev/template: A label with the template of a run that another run has started.
     tiphys.dev/cluster: A label with the cluster of such a run, and an annotation of a partition's NetworkPolicy.
-    tiphys.dev/comparison-progress: An annotation with the progress of `compare-members`, from which a retry continues.
-    tiphys.dev/different-rows: An annotation with the servers in which `compare-members` found different rows.
     tiphys.dev/diverged-backup: An annotation of an empty Secret that records the last backup of a diverged member.
     tiphys.dev/game-day-uid: An annotation with the UID of the game day that started a drill.
     tiphys.dev/binlog-backup: A label that all attempts at the same base backup of a binlog archive share.
@@ -286,7 +287,6 @@
     tiphys.dev/team: A label with the team's namespace, on its objects in the namespace of a shared bus.
     tiphys.dev/given: An annotation of an object with values from the user. Upgrades keep it.
     tiphys.dev/internal: A label that hides a template from users and from external callers.
-    tiphys.dev/local-dump: Marks a scratch cluster whose recovered tables were dumped to a pod's disk.
     tiphys.dev/artifacts: A label of the templates that need an artifact repository.
     tiphys.dev/about: An annotation with a template's full description.
     tiphys.dev/size: An annotation with the key of `resources` that applies to a step.
