@@ -153,6 +153,7 @@ def rollback_pods(done):
 def test_dry_run_changes_nothing(case):
     done = case.run(**{"dry-run": "true"})
     assert done.phase == "Succeeded", case.logs(done.name)
+    wait_for(lambda: not case.added_objects(), "Kubernetes to finish deleting a scratch cluster")
     after = case.subject.state()
     after["bucket"] = {(key, size) for key, size in after["bucket"] if not key.startswith(f"runs/{done.name}/")}
     assert not case.changed(case.before, after, {*case.before, *after})
