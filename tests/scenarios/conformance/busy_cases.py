@@ -211,6 +211,8 @@ SPECIAL = {
     "backup:physical": partial(backup, method="physical"),
     "backup+restore": restore,
     "backup+archive-binlogs+schedule-binlogs-once+verify-backup": verify_backup,
+    # The application's own locks can last long enough to be a critical stall.
+    "check-cluster": usual("check-cluster", {"fail-on": "never"}),
     "deploy-cluster": usual("deploy-cluster", {"mycnf": UNSYNCED}),
     "guard-joins": guard_joins,
     "load-sample-data": usual("load-sample-data", {"rows": 2000, "replace": "true"}),

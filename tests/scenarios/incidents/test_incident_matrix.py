@@ -11,7 +11,7 @@ import pytest
 from steps.cluster.join_guard_event import reconcile_guard_events
 from steps.cluster.policy.declaration import JOIN_GUARD
 from tests.help.orchestration.notify import receiving, secret
-from tests.help.scenarios.platform_run import UNSYNCED
+from tests.help.scenarios.platform_run import UNSYNCED, wait_for
 from tests.help.scenarios.resource_faults import MEMORY, limited_cluster
 from tests.help.suite.selection import soak_but
 from tests.scenarios.incidents import faults as f
@@ -97,7 +97,7 @@ class Sites:
             if kind in CLUSTERS:
                 self.stack.enter_context(limited_cluster(self.platform, name, **CLUSTERS[kind]))
                 self.platform.kube.label("innodbclusters", name, {JOIN_GUARD: "on"})  # As deploy-cluster does.
-                assert not reconcile_guard_events(self.platform.kube, name)
+                wait_for(lambda: not reconcile_guard_events(self.platform.kube, name), "the guard's events")
             else:
                 self.platform.succeeds("deploy-cluster", cluster=name, routers=1, mycnf=UNSYNCED)
                 self.stack.callback(self.platform.kube.delete, "innodbclusters", name)
