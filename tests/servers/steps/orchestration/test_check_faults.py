@@ -508,6 +508,8 @@ def full_primary(world: World) -> Iterator[None]:
     """Leave only the connection that is reserved for administrators."""
     with ExitStack() as stack:
         pool = [stack.enter_context(closing(world.servers["demo-0"].connect())) for _ in range(10)]
+        for connection in pool:
+            query(connection, "BEGIN")  # An unused pool would get other advice after a few seconds.
         ((_, connected),) = query(pool[0], "SHOW STATUS LIKE 'Threads_connected'")
         query(pool[0], f"SET GLOBAL max_connections = {connected}")
         stack.callback(query, pool[0], "SET GLOBAL max_connections = 151")
