@@ -184,10 +184,10 @@ def test_stale_backup_fails_the_schedule_after_the_run_is_started(
     with pytest.raises(ScheduleProblem, match="shop: it has no good backup; expected one within the last 30 h"):
         run("backup", 30)
     with closing(bucket_of(environment)) as bucket:
-        put(bucket, "shop-1", NOW - timedelta(hours=40))
+        put(bucket, "shop-1", datetime.now(UTC) - timedelta(hours=40))
         with pytest.raises(ScheduleProblem, match="shop: its newest good backup is 40 h old; the limit is 30 h"):
             run("backup", 30)
-        put(bucket, "shop-2", NOW - timedelta(hours=2))
+        put(bucket, "shop-2", datetime.now(UTC) - timedelta(hours=2))
     assert run("backup", 30).clusters == 1
 
 
