@@ -132,7 +132,7 @@ class Subject:
             state[aspect].add((*row, "on all servers" if servers == len(connections) else "on some servers"))
         for resource in resources:
             for item in self.kube.all(resource, f"!{WORKFLOW_LABEL}"):
-                content = json.dumps([item.get("spec"), item.get("data"), is_terminating(item)], sort_keys=True)
+                content = json.dumps([item.get("spec"), item.get("data") or {}, is_terminating(item)], sort_keys=True)
                 state["objects"].add((resource, name_of(item), item["metadata"]["uid"], hash(content)))
         return state
 
