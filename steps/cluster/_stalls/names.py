@@ -1,4 +1,4 @@
-"""The names with which `end-sessions` is told what to end, such as `shop-0:57:9f3a61c2`.
+"""The names that identify work in the parameters of `end-sessions`, such as `shop-0:57:9f3a61c2`.
 
 The last part is a fingerprint of the work. A session's ID is not enough, because a pool reuses its connections, and a
 restarted server reuses its IDs.

@@ -25,7 +25,7 @@ class Pileup:
     """The sessions on one member whose waits lead to the same `roots`.
 
     Attributes:
-        roots: The sessions that wait for nobody. It is empty if the holder is unknown, as that of a prepared XA is.
+        roots: The blockers that do not wait. It is empty if the holder is unknown, as for a prepared XA transaction.
         held_primaries: The primaries whose writes are throttled or held, because this member's applier waits.
     """
 

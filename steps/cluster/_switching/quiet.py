@@ -5,7 +5,8 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping, Sequence
 
-from steps.clients.mysql.connection import Connection, kill_session
+from steps.clients.mysql.connection import Connection
+from steps.cluster._activity.kill import kill_if_connected
 from steps.cluster._activity.model import Session, describe_sessions
 from steps.cluster._activity.read import POLL_SECONDS, query_activity
 from steps.cluster._switching.rules import OLD_SECONDS, SwitchRules, open_work
@@ -16,7 +17,6 @@ from steps.core.polling import now, poll
 
 IDLE_SEARCH_SECONDS = 1.0
 """Time to look for a moment without any transaction, because even a young one may become idle."""
-_UNKNOWN_SESSION = 1094
 
 
 class QuietWait:
@@ -122,16 +122,10 @@ class QuietWait:
         return [each for each in self._blockers if self._is_overdue(each) and self._rules.why_spared(each)]
 
     def _end(self, sessions: Sequence[Session]) -> None:
-        import mysql.connector
-
         ended = []
         try:
             for session in sessions:
-                try:
-                    kill_session(self._connections[session.pod], session.id)
-                except mysql.connector.Error as error:
-                    if error.errno != _UNKNOWN_SESSION:
-                        raise
+                if not kill_if_connected(self._connections[session.pod], session.id):
                     continue
                 ended.append(session)
                 self._ended.add(session.work)

@@ -12,7 +12,7 @@ from steps.cluster._stalls.cures import Cures
 from steps.cluster._stalls.names import MAX_NAMES
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
 from steps.cluster.login import WRONG_PASSWORD, Login
-from steps.cluster.repair._fence import FENCE, is_fenced
+from steps.cluster.repair._fence import ACCEPT, FENCE, is_fenced
 from steps.cluster.repair.lockout import LOCK_TIMEOUT
 from steps.cluster.repair.state import Survey
 from steps.cluster.resource import Cluster
@@ -29,7 +29,7 @@ def then_check(action: str, reason: str, cluster: str, namespace: str, *commands
 
 def wait_then_check(action: str, reason: str, cluster: str, namespace: str) -> Advice:
     """Like :func:`then_check`, for a state that ends by itself. `auto-repair` waits for that too."""
-    return replace(then_check(action, reason, cluster, namespace), waits=True)
+    return Cures(cluster, namespace).wait(action, reason)
 
 
 def rejected_secret(cluster: Cluster, login: Login) -> list[Finding]:
@@ -94,7 +94,7 @@ def _write_fence(survey: Survey) -> Finding:
     seen = f"the member action {MEMBER_ACTION} is disabled"
     if is_fenced(survey):
         reason = "The cluster may be fenced on purpose. This dry run shows how to make it writable."
-        advice = submit("repair-cluster", reason, cluster=survey.cluster, accept="write-fence", dry_run=True)
+        advice = submit("repair-cluster", reason, cluster=survey.cluster, accept=ACCEPT, dry_run=True)
         seen += ", and the primary is read-only"
         return Finding("write fence", CRITICAL, seen, "applications cannot write", advice=[advice])
     advice = submit("repair-cluster", sentence(seen), cluster=survey.cluster, dry_run=False)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 
 from steps.clients.mysql.connection import Connection, query
+from steps.cluster._activity.kill import kill_if_connected
 from steps.cluster._activity.load import OWN_SESSIONS_SQL, query_load
 from steps.cluster._activity.model import Owner, Session
 from steps.cluster._activity.read import POLL_SECONDS, query_session
@@ -12,7 +13,6 @@ from steps.cluster._stalls.names import Kill
 from steps.core.log import log
 from steps.runbooks.end_sessions._request import Named
 
-_UNKNOWN_SESSION = 1094
 _IDLE = """
 SELECT processlist_id FROM performance_schema.threads WHERE processlist_command = 'Sleep'
 AND CAST(processlist_user AS BINARY) = CAST(%s AS BINARY) AND processlist_time >= %s
@@ -26,7 +26,7 @@ def end_named(connection: Connection, named: Named) -> Session | None:
     session = query_session(connection, named.pod, named.id)
     if session is None or session.owner is not Owner.APPLICATION or not named.matches(session, server_run):
         return None
-    if not _kill(connection, named.kill, named.id):
+    if not kill_if_connected(connection, named.id, only_statement=named.kill is Kill.QUERY):
         return None
     fields = {"session": str(session), "account": session.user, "age_seconds": round(session.seconds)}
     if named.kill is Kill.CONNECTION:
@@ -47,16 +47,4 @@ def close_if_unused(connection: Connection, pod: str, session_id: int, user: str
         return False
     # This check is last, because any new transaction or lock also resets the idle time.
     is_idle = bool(query(connection, f"{_IDLE} AND processlist_id = %s", [user, seconds, session_id]))
-    return is_idle and _kill(connection, Kill.CONNECTION, session_id)
-
-
-def _kill(connection: Connection, kill: Kill, session_id: int) -> bool:
-    import mysql.connector
-
-    try:
-        query(connection, f"KILL {kill.name} {session_id:d}")
-    except mysql.connector.Error as error:
-        if error.errno != _UNKNOWN_SESSION:
-            raise
-        return False
-    return True
+    return is_idle and kill_if_connected(connection, session_id)
