@@ -159,6 +159,7 @@ def test_automatic_repair_ends_the_incident_or_leaves_it_to_a_person(sites, name
     assert cause != "lock-out" or ("on purpose" in result["summary"] and followed[0]["runbook"] == REPAIR)
 
 
+@pytest.mark.variation
 def test_automatic_repair_needs_approval_only_on_a_protected_cluster(sites):
     site = sites.get("plain")
     kube, platform = site.kube, site.platform
