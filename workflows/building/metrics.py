@@ -250,11 +250,13 @@ METRICS = (
         "tiphys_cluster_created_timestamp_seconds", "Creation time of the cluster, as a Unix timestamp.", "created"
     ),
     _cluster_gauge(
-        "tiphys_cluster_stalls", "Number of locks and Routers that stopped clients at the last check.", "stalls"
+        "tiphys_cluster_stalls",
+        "Number of locks and Routers that stopped clients at the last check. -1 if unknown.",
+        "stalls",
     ),
     _cluster_gauge(
         "tiphys_cluster_blocked_sessions",
-        "Number of sessions that waited in a stall at the last check.",
+        "Number of sessions that waited in a stall at the last check. -1 if unknown.",
         "blocked-sessions",
     ),
     _cluster_gauge(

@@ -184,7 +184,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') == '''' ? '''' : fromJSON((workflow.outputs?.parameters?.[''cluster-metrics''] ?? ''''))[0][''stalls'']}}'
-        help: Number of locks and Routers that stopped clients at the last check.
+        help: Number of locks and Routers that stopped clients at the last check. -1 if unknown.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -195,7 +195,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') == '''' ? '''' : fromJSON((workflow.outputs?.parameters?.[''cluster-metrics''] ?? ''''))[0][''blocked-sessions'']}}'
-        help: Number of sessions that waited in a stall at the last check.
+        help: Number of sessions that waited in a stall at the last check. -1 if unknown.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'

@@ -11,6 +11,9 @@ from steps.cluster._stalls.waits import find_pileups
 from steps.cluster.health.finding import CRITICAL, OK
 from steps.orchestration.diagnosis.diagnose import Diagnosis
 
+NOT_READ = -1
+"""The value of each gauge if no member could be read. Argo cannot remove a gauge, and 0 would mean no stall."""
+
 
 class SessionValues(NamedTuple):
     stalls: int
@@ -21,6 +24,8 @@ class SessionValues(NamedTuple):
 
 def session_values(diagnosis: Diagnosis) -> SessionValues:
     members = diagnosis.activity
+    if all(each.error for each in members):
+        return SessionValues(NOT_READ, NOT_READ, NOT_READ, NOT_READ)
     checks = (*findings.STALLS, routers.FULL, routers.BLOCKED)
     ages = [each.seconds for each in oldest_transactions(members) if each.owner is Owner.APPLICATION]
     return SessionValues(

@@ -21,7 +21,7 @@ from steps.core.errors import FoundCritical, FoundWarning, StepError
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.orchestration.inspection import metrics, report, triggers
-from steps.orchestration.inspection._session_values import session_values
+from steps.orchestration.inspection._session_values import NOT_READ, session_values
 from steps.orchestration.inspection.examine import CheckedCluster
 from steps.orchestration.inspection.metrics import LEVELS
 from steps.orchestration.inspection.report import Missing
@@ -241,10 +241,10 @@ class ClusterMetrics:
     backup_max_age: int = 0
     backup_timestamp: int = BACKUP_UNKNOWN
     created: int = 0
-    stalls: int = 0
-    blocked_sessions: int = 0
-    oldest_transaction: int = 0
-    history_length: int = 0
+    stalls: int = NOT_READ
+    blocked_sessions: int = NOT_READ
+    oldest_transaction: int = NOT_READ
+    history_length: int = NOT_READ
 
 
 KEYS = tuple(item.name.replace("_", "-") for item in fields(ClusterMetrics))

@@ -423,7 +423,7 @@ spec:
             gauge:
               realtime: false
               value: '{{inputs.parameters.stalls}}'
-            help: Number of locks and Routers that stopped clients at the last check.
+            help: Number of locks and Routers that stopped clients at the last check. -1 if unknown.
             labels:
               - key: cluster_namespace
                 value: '{{workflow.namespace}}'
@@ -433,7 +433,7 @@ spec:
             gauge:
               realtime: false
               value: '{{inputs.parameters.blocked-sessions}}'
-            help: Number of sessions that waited in a stall at the last check.
+            help: Number of sessions that waited in a stall at the last check. -1 if unknown.
             labels:
               - key: cluster_namespace
                 value: '{{workflow.namespace}}'
