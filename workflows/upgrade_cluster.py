@@ -26,7 +26,7 @@ cluster, pause its sync and set `sync-paused`, because reverting the version can
 
 PROCEEDS = "{{steps.check-upgrade.outputs.parameters.goes-on}} == true"
 NEEDS_BACKUP = "{{steps.check-upgrade.outputs.parameters.needs-backup}} == true"
-_LAST_PARAMETERS = {"Switchover": ("transaction-seconds",)}
+_LAST_PARAMETERS = {"Switchover": ("transaction-seconds",), "Rehearsal": ("rehearse",)}
 
 
 def build() -> WorkflowTemplate:
@@ -39,7 +39,7 @@ def build() -> WorkflowTemplate:
         parameters=grouped(workflow_parameters([check_upgrade, upgrade_cluster]), _LAST_PARAMETERS),
         entrypoint="upgrade",
     ) as template:
-        check_container = container(check_upgrade, s3=True, s3_needed=False)
+        check_container = container(check_upgrade, s3=True, s3_needed=False, size=MEASURING)
         backup_container = container(backup, s3=True, s3_needed=False, backup_key=True, size=MOVING)
         upgrade_container = container(upgrade_cluster, s3=True, s3_needed=False, size=MEASURING)
         with Steps(name="upgrade"):

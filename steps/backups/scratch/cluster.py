@@ -179,6 +179,8 @@ def scratch_cluster(
     resource["spec"].update({"version": version} if version else {})
     if model := SourceSpec.of(Cluster({"metadata": {"name": order.cluster}, **source})) if source else stored:
         resource["spec"].update(scratch_fields(model, name))
+    if order.mode == "upgrade":
+        resource["spec"]["version"] = version
     if order.mode == "script" and (mycnf := resource["spec"].get("mycnf")):
         # A script may use MyISAM, and must not reach other servers through FEDERATED tables.
         mycnf = mycnf if "[mysqld]" in mycnf else f"[mysqld]\n{mycnf}"

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -12,33 +11,22 @@ import mysql.connector
 
 from steps.backups.comparison.inventory import Inventory, ObjectName, read_inventory
 from steps.backups.dump_format.ddl_writer import LabelsNotShown
-from steps.backups.dump_format.metadata import RestorePlan, read_plan
+from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.dump_format.source import FolderSource
-from steps.backups.dump_format.source_settings import read_settings
-from steps.backups.dumping.dump import DumpOptions, write_definitions
-from steps.backups.loading import extensions
-from steps.backups.loading.load import restore_from
-from steps.backups.loading.missing import MissingObject, read_missing
-from steps.backups.loading.primary import find_primary
+from steps.backups.loading.missing import MissingObject
 from steps.backups.loading.rows import Target
-from steps.backups.scratch import cluster as scratch_cluster
-from steps.backups.scratch.likeness import copy_settings, copy_time_zones
-from steps.backups.scratch.records import VerificationRequest, now
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.tokens import tokenize
 from steps.cluster.client import Kube
-from steps.cluster.locks import journal
-from steps.cluster.restores.state import read_restores
 from steps.core.errors import StepError
-from steps.core.log import log
 from steps.core.report.text import counted, join_names
+from steps.migration._rehearsal import dump_definitions, imitate_cluster, load_definitions, scratch_server
 from steps.migration.accounts import Accounts, rejected_accounts
 from steps.migration.definitions import differences_of
 from steps.migration.obstacle import Obstacle
 from steps.migration.source import Schemas, SourceServer, repeat_after_ddl
 
 NOT_REHEARSED = "Whether the cluster accepts each table, view, stored program and account was not checked"
-_START_SECONDS = 600
 _SYNTAX_ERROR, _NO_KEYRING = 1064, 3185
 _UNKNOWN_TABLE = (1049, 1146)
 
@@ -84,53 +72,22 @@ class Rehearsal:
                 scratch = stack.enter_context(self._scratch_server())
             except StepError as error:
                 return Rehearsed(warnings=[f"{NOT_REHEARSED}, because no scratch server started. {error}"])
-            self._imitate_cluster(scratch)
-            restore_from(dump, scratch, name=str(self.source), only=[], keep_events_disabled=True, plan=plan)
-            return self._judge(scratch, theirs)
+            imitate_cluster(scratch, self.primary, self.source)
+            return self._judge(scratch, theirs, load_definitions(scratch, dump, plan, str(self.source)))
 
     def _read_source(self, dump: FolderSource) -> tuple[RestorePlan, Inventory]:
-        options = DumpOptions("rehearsal", "", self.kube.namespace, "the source", self.schemas, frozenset(), 0)
-        with self.source.snapshot(self.schemas, 1) as snapshot:
-            write_definitions(dump.folder, snapshot, options)
-            inventory = read_inventory(snapshot.control, self.schemas)
-            settings = read_settings(snapshot.control)
-            snapshot.unlock()
+        plan, inventory = dump_definitions(self.source, self.schemas, dump, self.kube.namespace)
         if self.primary.others:  # The real load installs the source's plugins only on a single server.
-            settings = replace(settings, plugins={}, components=())
-        return replace(read_plan(dump), settings=settings), inventory
+            plan = replace(plan, settings=replace(plan.settings, plugins={}, components=()))
+        return plan, inventory
 
-    @contextmanager
-    def _scratch_server(self) -> Iterator[Target]:
-        """Start a server like the cluster's. If the step is killed, its retry or `reap` removes it."""
-        kube, workflow = self.kube, self.workflow
-        name = scratch_cluster.scratch_name(self.cluster, workflow)
+    def _scratch_server(self) -> AbstractContextManager[Target]:
         with self.primary.session() as connection:
             [(version,)] = query(connection, "SELECT @@version")
-        request = VerificationRequest(workflow, kube.namespace, self.cluster, "", "", "rehearsal", now(), scratch=name)
-        scratch_cluster.remove(kube, name, workflow)
-        try:
-            request = replace(request, server_version=version, timeout_seconds=_START_SECONDS)
-            scratch_cluster.start_scratch(kube, request, workflow)
-            yield find_primary(kube, name)
-        finally:
-            try:
-                scratch_cluster.remove(kube, name, workflow)
-                journal.remove(kube, workflow)
-            except StepError as error:
-                log("warning-given", message=f"The CronWorkflow reap will remove the scratch cluster {name}. {error}")
+        return scratch_server(self.kube, self.cluster, self.workflow, version, "rehearsal")
 
-    def _imitate_cluster(self, scratch: Target) -> None:
-        with scratch.session() as copy, self.primary.session() as live, self.source.session() as source:
-            scratch_cluster.stop_events(copy)
-            query(copy, "SET GLOBAL innodb_flush_log_at_trx_commit = 0, GLOBAL sync_binlog = 0")
-            extensions.install(copy, read_settings(live))
-            copy_settings(live, copy)
-            copy_time_zones(source, copy)
-
-    def _judge(self, scratch: Target, theirs: Inventory) -> Rehearsed:
+    def _judge(self, scratch: Target, theirs: Inventory, rejected: list[MissingObject]) -> Rehearsed:
         with scratch.session() as connection:
-            missing = [item for restore in read_restores(connection) for item in read_missing(connection, restore.id)]
-            rejected = [item for item in missing if item.kind != "histogram"]
             obstacles = [self._rejection(connection, item, theirs) for item in rejected]
             ours = read_inventory(connection, self.schemas)
         # An object that is absent has been reported above, or belongs to a table that has.

@@ -103,7 +103,7 @@ class Inventory:
     expressions: Sequence[tuple[str, str]] = ()
 
 
-ACCEPTABLE = ("series", "downgrade", "operator", "removed-setting", "account", "plugin", "function")
+ACCEPTABLE = ("series", "downgrade", "operator", "removed-setting", "account", "plugin", "function", "definition")
 """Names of the upgrade check findings that the user may override with the `accept` parameter."""
 
 

@@ -229,4 +229,10 @@ def _warnings(
         warnings.append(
             f"Routers run {', '.join(newer)}, which is newer than {target}; they will also be set to {target}"
         )
+    if snapshot.cluster.spec.get("readReplicas"):
+        warnings.append(
+            "the read replicas are not upgraded, and MySQL does not support a replica that is older than its source"
+        )
+    if snapshot.cluster_set.role == "primary" and snapshot.cluster_set.clusters > 1:
+        warnings.append(f"the replica clusters of the ClusterSet are not upgraded; upgrade them to {target} first")
     return tuple(warnings)

@@ -43,9 +43,11 @@ from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.report.text import wrapped
+from steps.core.termination import fail_on_sigterm
 from steps.orchestration.frame import change as frame
 from steps.orchestration.frame.measured import MeasuredChange
 from steps.orchestration.measured import measured_output
+from steps.runbooks.upgrade_cluster import _rehearsal
 from steps.runbooks.upgrade_cluster.compatibility import ACCEPTABLE
 from steps.runbooks.upgrade_cluster.plan import Plan
 from steps.runbooks.upgrade_cluster.preflight import UpgradeRequest, parse_request, preflight
@@ -106,6 +108,9 @@ class CheckUpgradeOptions(shared.RunOptions):
     dry_run: bool = option_field(shared.dry_run)
     sync_paused: bool = option_field(sync_option)
     transaction_seconds: int = option_field(switching.transaction_seconds)
+    rehearse: bool = option_field(
+        type=click.BOOL, default=True, help="For a new series, first try all definitions on a scratch server."
+    )
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -153,6 +158,8 @@ def check_upgrade(options: CheckUpgradeOptions) -> CheckUpgradeOutputs:
     if is_resumed(resource, options.workflow):
         return CheckUpgradeOutputs(False, True, "resuming an interrupted run")
     plan, snapshot = _preflight(kube, resource, request, options.workflow)
+    if plan.path.current.series != request.version.series and not plan.path.refused:
+        plan = _with_rehearsal(kube, plan, request, options)
     review = SwitchReview(SwitchRules.parse(options.transaction_seconds, options.accept, ACCEPTABLE))
     if plan.primary in plan.order and not plan.refusals:
         review = review_switch(snapshot.topology, root_credentials(kube, resource), review.rules)
@@ -176,9 +183,20 @@ def check_upgrade(options: CheckUpgradeOptions) -> CheckUpgradeOutputs:
     return CheckUpgradeOutputs(plan.make_backup, True, summary)
 
 
+def _with_rehearsal(kube: Kube, plan: Plan, request: UpgradeRequest, options: CheckUpgradeOptions) -> Plan:
+    if not options.rehearse:
+        return _rehearsal.unrehearsed(plan, "rehearse is false")
+    if plan.refusals:  # Do not keep the user waiting for a scratch server.
+        return _rehearsal.unrehearsed(plan, "the rehearsal starts only if the other checks pass")
+    with fail_on_sigterm():
+        return _rehearsal.rehearsed(kube, plan, options.workflow, is_accepted=_rehearsal.FINDING in request.accepted)
+
+
 def _acceptance(plan: Plan, cluster: Cluster, options: CheckUpgradeOptions) -> list[Advice]:
     """Return the run that passes the checks, if parameters can lift all refusals."""
-    stopping = [each for each in plan.findings if each.stops and each.name in ACCEPTABLE]
+    # A rejected definition can keep a server from starting, so accepting it is never advised.
+    advisable = set(ACCEPTABLE) - {_rehearsal.FINDING}
+    stopping = [each for each in plan.findings if each.stops and each.name in advisable]
     lifted = {
         "allow_outage": too_few_servers(cluster.server_count),
         "make_backup": [plan.backup],

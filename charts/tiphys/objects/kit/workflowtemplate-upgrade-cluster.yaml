@@ -38,7 +38,7 @@ spec:
           - "false"
         value: "false"
       - name: accept
-        description: 'Findings to ignore, separated by commas: series, downgrade, operator, removed-setting, account, plugin, function, running-ddl, long-rollback. Each finding explains its consequence.'
+        description: 'Findings to ignore, separated by commas: series, downgrade, operator, removed-setting, account, plugin, function, definition, running-ddl, long-rollback. Each finding explains its consequence.'
         value: ''
       - name: measure
         description: Run test clients that write through the Router during the upgrade, to measure write downtime and detect lost writes.
@@ -70,6 +70,12 @@ spec:
       - name: transaction-seconds
         description: 'Switchover: seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.'
         value: "20"
+      - name: rehearse
+        description: 'Rehearsal: for a new series, first try all definitions on a scratch server.'
+        enum:
+          - "true"
+          - "false"
+        value: "true"
   artifactGC:
     strategy: Never
   entrypoint: upgrade
@@ -179,7 +185,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
-          tiphys.dev/size: steps
+          tiphys.dev/size: measuring
         labels:
           app.kubernetes.io/part-of: tiphys
       name: check-upgrade
@@ -197,6 +203,7 @@ spec:
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--sync-paused={{inputs.parameters.sync-paused}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
+          - "--rehearse={{inputs.parameters.rehearse}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -326,11 +333,11 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
-            cpu: "1"
-            memory: "512Mi"
+            cpu: "2"
+            memory: "2Gi"
           requests:
-            cpu: "50m"
-            memory: "128Mi"
+            cpu: "250m"
+            memory: "192Mi"
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -353,6 +360,7 @@ spec:
           - name: dry-run
           - name: sync-paused
           - name: transaction-seconds
+          - name: rehearse
           - name: can-ask
             value: "false"
       outputs:
@@ -1217,6 +1225,8 @@ spec:
                   value: '{{workflow.parameters.sync-paused}}'
                 - name: transaction-seconds
                   value: '{{workflow.parameters.transaction-seconds}}'
+                - name: rehearse
+                  value: '{{workflow.parameters.rehearse}}'
                 - name: can-ask
                   value: "true"
             template: check-upgrade

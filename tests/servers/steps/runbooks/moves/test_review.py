@@ -2,9 +2,9 @@
 
 import pytest
 
+from steps.backups.scratch import cluster as scratch_cluster
 from steps.clients.mysql.connection import Credentials
 from steps.core.errors import BadParameters, Refused, StepError
-from steps.runbooks.migrate_in import rehearsal
 from tests.help.mysql.moving_shop import sql
 from tests.help.runbooks.moves import can_write, compare, migrate, switch
 
@@ -33,7 +33,7 @@ def test_move_continues_without_a_scratch_server_and_names_what_is_rejected(side
     def no_room(*_):
         raise StepError("The quota is used up.")
 
-    monkeypatch.setattr(rehearsal.scratch_cluster, "start_scratch", no_room)
+    monkeypatch.setattr(scratch_cluster, "start_scratch", no_room)
     sql(sides.source, "CREATE SCHEMA old", "CREATE TABLE old.t (id INT KEY)", "CREATE VIEW shop.v AS TABLE old.t")
     summary = " ".join(migrate(dry_run=True, rehearse=True, exclude="old").summary.split())
     assert "was not checked, because no scratch server started. The quota is used up." in summary

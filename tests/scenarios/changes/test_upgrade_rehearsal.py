@@ -1,0 +1,34 @@
+"""Tests that a scratch server of MySQL 9.7 judges the definitions of a cluster of 8.4."""
+
+import pytest
+
+from tests.help.scenarios.platform_run import UNSYNCED
+from tests.help.scenarios.shop_writers import Shop
+from tiphys.local.mysql import packages
+
+pytestmark = pytest.mark.variation
+
+
+def test_definition_that_the_new_series_rejects_is_refused(platform, monkeypatch, request):
+    def dry_run(version, **more):
+        values = {"backup_max_age": 0, "allow_outage": True, "measure": False, "accept": "series,operator"} | more
+        done = platform.run("upgrade-cluster", cluster="older", version=version, dry_run=True, **values)
+        assert not platform.kube.all("innodbclusters", f"tiphys.dev/scratch={done.name}")
+        return done.phase, " ".join(done.outputs["summary"].split())
+
+    with monkeypatch.context() as patch:
+        patch.setenv(packages.SERIES, "8.4")
+        packages.ensure()
+    old, *_, new = sorted(mysql.version for mysql in packages.provided())
+    platform.succeeds("deploy-cluster", cluster="older", servers=1, routers=0, version=old, mycnf=UNSYNCED)
+    request.addfinalizer(lambda: platform.kube.delete("innodbclusters", "older"))
+    shop = Shop(platform, "older")
+    # LIBRARY is a reserved word since MySQL 9.2. No list in Tiphys has it.
+    shop.commit(f"CREATE PROCEDURE {shop.schema}.lend() SELECT 1 AS library")
+    phase, summary = dry_run(new)
+    assert phase == "Failed" and f"definition: {new} rejects procedure" in summary, summary
+    phase, summary = dry_run(new, rehearse=False)
+    assert phase == "Succeeded" and "was not checked, because rehearse is false" in summary, summary
+    shop.commit(f"DROP PROCEDURE {shop.schema}.lend")
+    phase, summary = dry_run(new)
+    assert phase == "Succeeded" and "and rejected 0" in summary, summary
