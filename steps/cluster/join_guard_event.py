@@ -8,11 +8,10 @@ from __future__ import annotations
 
 import hashlib
 import uuid
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
+from steps.cluster._local_changes import READ_ONLY_SECONDS, accepting_local_changes
 from steps.cluster._query_logs import NO_QUERY_LOGS
 from steps.cluster.client import Kube
 from steps.cluster.join_guard import AS_PRIMARY, BACKUP_LOCK_SQL, EVENT, LAST_CERTIFIED_SQL, STATEMENT
@@ -25,8 +24,6 @@ from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 
 _TIMEOUT_SECONDS = 3.0
-_READ_ONLY_SECONDS = 3600
-"""Time allowed for turning `super_read_only` on again, which waits for the applier's current statement."""
 
 _INSTALLED = (
     "SELECT event_comment FROM information_schema.events"
@@ -84,23 +81,26 @@ The inner loop skips the expensive conditions for up to a second, while the oute
 are still checked before every write. Only the lock's holder runs SET SESSION, because the general log records that.
 """
 
+_RUNNABLE = (
+    f"{_INSTALLED} AND CAST(definer AS BINARY) IN (SELECT CAST(CONCAT(user, '@', host) AS BINARY) FROM mysql.user)"
+)
+"""An event whose definer was dropped stays ENABLED, but no longer starts."""
 _STATE = f"""
 SELECT ({_GROUP}),
-  ({_INSTALLED}),
+  ({_RUNNABLE}),
   EXISTS (SELECT 1 FROM information_schema.events
           WHERE event_schema = '{EVENT.schema}' AND event_name = '{EVENT.table}'),
   @@global.event_scheduler = 'ON',
   NOT @@global.super_read_only
     AND NOT EXISTS (SELECT 1 FROM performance_schema.threads WHERE name = 'thread/sql/event_scheduler'),
   @@global.gtid_executed,
-  EXISTS ({_INSTALLED} AND LOCATE(CAST(({_GROUP}) AS BINARY), event_definition))
+  EXISTS ({_RUNNABLE} AND LOCATE(CAST(({_GROUP}) AS BINARY), event_definition))
 """
 _BUSY = f"""{BACKUP_LOCK_SQL} UNION ALL
 SELECT 1 FROM performance_schema.metadata_locks JOIN performance_schema.threads ON thread_id = owner_thread_id
 WHERE object_type = 'GLOBAL' AND processlist_time > 1
 """
 """Finds a backup that DDL would interrupt, or a long statement that `super_read_only` would have to wait for."""
-_ROLE = "SELECT MAX(member_role) FROM performance_schema.replication_group_members WHERE member_id = @@server_uuid"
 
 
 @dataclass(frozen=True)
@@ -185,43 +185,18 @@ def _reconcile(member: Member, credentials: Credentials, *, is_wanted: bool) -> 
     is_done = event.is_current if is_wanted else not event.exists
     if is_done:
         return
-    with session(member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=_READ_ONLY_SECONDS) as server:
+    with session(member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=READ_ONLY_SECONDS) as server:
         query(server, f"SET SESSION {NO_CLIENT_LIMITS}")
         query(
             server, "SET SESSION sql_log_bin = OFF, sql_mode = '', transaction_read_only = OFF, lock_wait_timeout = 2"
         )
         if query(server, _BUSY):
             raise Temporary(f"{member.pod} is busy with a backup or a long statement.")
-        with _accepting_local_changes(server):
+        with accepting_local_changes(server):
             query(server, f"DROP EVENT IF EXISTS {EVENT}")
             if is_wanted:
                 query(server, _definition(event.group))
     log("join-guard-event-changed", pod=member.pod, installed=is_wanted)
-
-
-@contextmanager
-def _accepting_local_changes(server: Connection) -> Iterator[None]:
-    """Turn `super_read_only` off during the block. `read_only` stays on, so applications still cannot write."""
-    ((is_read_only, has_scheduler, role),) = query(
-        server, f"SELECT @@global.super_read_only, @@global.event_scheduler = 'ON', ({_ROLE})"
-    )
-    with ExitStack() as undo:
-        if is_read_only:
-            if has_scheduler:
-                # A former primary still has the application's events as ENABLED, and would now run them.
-                undo.callback(query, server, "SET GLOBAL event_scheduler = ON")
-                query(server, "SET GLOBAL event_scheduler = OFF")
-            undo.callback(_refuse_changes, server, role)
-            query(server, "SET GLOBAL super_read_only = OFF")
-        yield
-
-
-def _refuse_changes(server: Connection, earlier_role: str) -> None:
-    query(server, f"SET SESSION lock_wait_timeout = {_READ_ONLY_SECONDS}")
-    query(server, "SET GLOBAL super_read_only = ON")
-    was_elected = earlier_role != "PRIMARY" and query(server, _ROLE)[0][0] == "PRIMARY"
-    if was_elected:
-        query(server, "SET GLOBAL read_only = OFF")
 
 
 def _comment(group: str) -> str:

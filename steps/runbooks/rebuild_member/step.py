@@ -10,6 +10,7 @@ import click
 from steps.backups.status.divergence import backup_advice, rebuild_advice
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster import options as shared
+from steps.cluster.config._inherited import inherit_configuration
 from steps.cluster.locks.record import SUSPENDED
 from steps.cluster.locks.waiting_rollback import after_rebuild
 from steps.cluster.policy import approved_plan
@@ -184,6 +185,7 @@ class _Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
             seconds=self.seconds,
             clone=Clone(self.kube, self.credentials, found.pod, self.donor, state.get("unsound") or ()),
         )
+        inherit_configuration(self.topology, found.pod, self.credentials)
         result.copy_partial_revokes(self.topology, found.pod, self.credentials)
 
     def verify(self, found: _Found) -> None:

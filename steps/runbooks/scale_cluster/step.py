@@ -20,6 +20,7 @@ from steps.cluster._switching.pending import pending_action
 from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.config import partial_revokes
+from steps.cluster.config._inherited import inherit_configuration
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.hold import interrupted_run
 from steps.cluster.operator.cloned_servers import ClonedServers
@@ -151,6 +152,9 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
     def apply(self, found: _Found) -> None:
         actions = found.scaling.actions
         try:
+            if self.interrupted:  # The earlier attempt may have ended just after it had added a server.
+                newest = pod_name(self.cluster, self.resource.server_count - 1)
+                inherit_configuration(self.snapshot.topology, newest, self.credentials)
             for number, action in enumerate(actions, start=1):
                 log("action-started", number=number, of=len(actions), what=str(action))
                 if action.kind == "remove-server":
@@ -331,6 +335,7 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
 
             goal = f"{cluster}: server {action.pod} ONLINE"
             joined = wait(unmet, goal)
+            inherit_configuration(joined.topology, action.pod, credentials)
             _copy_partial_revokes(joined.topology, action.pod, credentials)
         case "move-primary":
             move_primary(kube, cluster, action.pod, credentials)

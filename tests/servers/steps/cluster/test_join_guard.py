@@ -320,3 +320,19 @@ def test_joining_member_is_shifted_only_without_the_guard(kube, group):
         catch_up(group)
         for server in group:
             purge(server)
+
+
+@pytest.mark.variation
+def test_event_whose_definer_was_dropped_is_replaced(kube, group):
+    kube.label("innodbclusters", "demo", {JOIN_GUARD: "on"})
+    primary = read_topology(kube, "demo").primary
+    [server] = [each for each in group if each.address == primary.address]
+    try:
+        eventually(lambda: not reconcile_guard_events(kube, "demo"))
+        sql(server, "SET sql_log_bin = OFF", f"ALTER DEFINER = dropped EVENT {join_guard.EVENT} ENABLE")
+        assert not read_guard_event(primary, ROOT).guards_group
+        eventually(lambda: not reconcile_guard_events(kube, "demo"))
+        assert read_guard_event(primary, ROOT).guards_group
+    finally:
+        kube.label("innodbclusters", "demo", {JOIN_GUARD: None})
+        eventually(lambda: not reconcile_guard_events(kube, "demo"))
