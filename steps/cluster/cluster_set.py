@@ -6,7 +6,6 @@ replica cluster. All members of a replica cluster are read-only, including its p
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Literal
 
@@ -33,11 +32,13 @@ class ClusterSet:
         role: An invalidated cluster counts as a replica, because it must not accept writes either.
         primary: Name of the primary cluster in the metadata, where the operator replaces hyphens with underscores.
         clusters: Number of clusters in the ClusterSet.
+        error: Why the metadata could not be read. The role is then unknown, although it is "none".
     """
 
     role: Literal["none", "primary", "replica"] = "none"
     primary: str = ""
     clusters: int = 0
+    error: str = ""
 
     @property
     def is_replica(self) -> bool:
@@ -54,7 +55,7 @@ class ClusterSet:
 
     def switch_refusals(self, cluster: str) -> list[str]:
         """Like `replica_refusals`, for a runbook that switches the primary."""
-        return self.replica_refusals(
+        return self._unknown_role(cluster) or self.replica_refusals(
             cluster,
             "Group Replication will not switch its primary while the ClusterSet's channel runs: use "
             "setPrimaryInstance() in MySQL Shell, and restart or remove servers through the operator",
@@ -63,11 +64,14 @@ class ClusterSet:
     def multi_primary_refusals(self, cluster: str) -> list[str]:
         """Return a list with the reason for refusing multi-primary mode, which MySQL Shell forbids in a ClusterSet."""
         if self.role == "none":
-            return []
+            return self._unknown_role(cluster)
         return [
             f"{cluster} belongs to a ClusterSet, as every cluster does that operator 9.3 or later created, and a "
             "ClusterSet supports only single-primary mode"
         ]
+
+    def _unknown_role(self, cluster: str) -> list[str]:
+        return [f"it is unknown whether {cluster} belongs to a ClusterSet: {self.error}"] if self.error else []
 
     def require_writable(self, cluster: str) -> None:
         """Raise Refused if the cluster is a replica cluster."""
@@ -100,8 +104,11 @@ def read_cluster_set(connection: Connection) -> ClusterSet:
 def cluster_set_of(topology: Topology, credentials: Credentials) -> ClusterSet:
     """Read a cluster's role from its primary. Without a primary that responds, the role is "none"."""
     if (primary := topology.primary) and primary.address and primary.pod not in topology.unreachable:
-        with suppress(StepError), session(primary.address, SERVER_PORT, credentials, read_timeout=5) as connection:
-            return read_cluster_set(connection)
+        try:
+            with session(primary.address, SERVER_PORT, credentials, read_timeout=5) as connection:
+                return read_cluster_set(connection)
+        except StepError as error:
+            return ClusterSet(error=str(error))
     return ClusterSet()
 
 

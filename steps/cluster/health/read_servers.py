@@ -70,6 +70,7 @@ def read_server(connection: Connection, pod: str) -> Server:
         unfinished_recovery=recovery.backup if recovery and not recovery.done else "",
         recovery_channel=has_channel(connection),
         prepared_xa=read_long_prepared(connection),
+        components=tuple(urn for (urn,) in query(connection, "SELECT component_urn FROM mysql.component")),
     )
 
 

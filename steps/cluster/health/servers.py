@@ -58,6 +58,7 @@ class Server:
     recovery_channel: bool = False
     prepared_xa: tuple[str, ...] = ()
     is_full: bool = False
+    components: tuple[str, ...] = ()
 
     @property
     def connections_used(self) -> float:

@@ -11,6 +11,8 @@ from steps.backups.status.last_run import check_last_backup
 from steps.backups.status.max_age import read_backup_limit
 from steps.backups.status.volume import check_backup_volume
 from steps.cluster.client import Kube
+from steps.cluster.health._certificates import check_certificates
+from steps.cluster.health._replicas import check_replicas
 from steps.cluster.health.accounts import check_accounts
 from steps.cluster.health.application_logins import check_logins
 from steps.cluster.health.declared import judge_declaration, suggest_protection
@@ -104,6 +106,8 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         ],
         move=check_move(snapshot, credentials, timeout),
         join_guard=check_join_guard(resource, snapshot.topology, credentials, timeout),
+        certificates=check_certificates(kube, resource, servers),
+        replicas=check_replicas(kube, snapshot, credentials, timeout),
     )
 
 

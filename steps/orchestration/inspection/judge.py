@@ -9,6 +9,7 @@ from steps.backups.status.backups import BackupStatus, judge_backups
 from steps.backups.status.binlog_checks import Archiving, judge_archiving, judge_recovery
 from steps.cluster.divergence import MemberComparison
 from steps.cluster.health import config_drift, data, members, placement, routers, servers, storage
+from steps.cluster.health._components import judge_components
 from steps.cluster.health.divergence import judge_divergence
 from steps.cluster.health.facts import Facts
 from steps.cluster.health.finding import WARNING, Finding, unknown
@@ -51,6 +52,8 @@ class Inspection:
     backup_volume: Sequence[Finding] = ()
     move: Sequence[Finding] = ()
     join_guard: Sequence[Finding] = ()
+    certificates: Sequence[Finding] = ()
+    replicas: Sequence[Finding] = ()
 
 
 BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
@@ -94,11 +97,13 @@ DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
     "servers": lambda inspection: servers.judge_silence(inspection.servers),
     "unread primary": _unread_primary,
     "lag": lambda inspection: servers.judge_lag(inspection.servers),
+    "replicas": lambda inspection: list(inspection.replicas),
     "settings": lambda inspection: config_drift.judge_members_settings(inspection.servers),
+    "components": lambda inspection: judge_components(inspection.servers),
     "configuration": _configuration,
     "pending settings": lambda inspection: config_drift.judge_pending_settings(inspection.servers),
     "connections": lambda inspection: servers.judge_connections(inspection.servers),
-    "certificates": lambda inspection: servers.judge_certificates(inspection.servers),
+    "certificates": lambda inspection: [*inspection.certificates, *servers.judge_certificates(inspection.servers)],
     "clocks": lambda inspection: servers.judge_clocks(inspection.servers),
     "storage": lambda inspection: storage.judge_storage(inspection.volumes),
     "spread": lambda inspection: placement.judge_spread(inspection.placement, inspection.facts.topology),

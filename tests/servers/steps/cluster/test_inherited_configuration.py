@@ -1,0 +1,55 @@
+"""Tests that a new member of a real group gets the others' components and persisted settings."""
+
+import pytest
+
+from steps.cluster.config._inherited import inherit_configuration
+from steps.cluster.health._components import judge_components
+from steps.cluster.health.read_servers import PERSISTED_SQL, read_servers
+from steps.cluster.topology import read_topology, server_addresses
+from tests.help.backups.binlogs import sql
+from tests.help.cluster.group_cluster import make_cluster
+from tests.help.local.platform import own_subnet
+from tests.help.mysql.group import ROOT, mysql_group
+
+pytestmark = [pytest.mark.variation, pytest.mark.both_versions]
+
+COMPONENT = "file://component_validate_password"
+AGREED = (
+    "time_zone = '+02:00', validate_password.length = 11, long_query_time = 0.5, init_replica = 'DO ''%s\\\\\\\\'''"
+)
+VALUES = "SELECT @@global.time_zone, @@validate_password.length, @@global.long_query_time, @@init_replica"
+PROMOTE = "SELECT group_replication_set_as_primary(@@server_uuid)"
+
+
+@pytest.fixture
+def own_group(tmp_path, kube):
+    addresses = [f"{own_subnet(62)}.{number}" for number in (71, 72, 73)]
+    make_cluster(kube)
+    for number, address in enumerate(addresses):
+        kube.patch("pods", f"demo-{number}", {"status": {"podIP": address}}, subresource="status")
+    with mysql_group(tmp_path, addresses) as servers:
+        yield servers
+
+
+def test_new_member_gets_what_the_others_agree_on(own_group, kube):
+    def differences():
+        servers = read_servers(server_addresses(kube.servers("demo")), ROOT, 30)
+        return [each.seen for each in judge_components(servers)]
+
+    *old, new = own_group
+    for number, server in enumerate(old, 1):
+        # This is also the advice of the finding.
+        sql(server, PROMOTE, f"INSTALL COMPONENT '{COMPONENT}'")
+        sql(server, f"SET PERSIST {AGREED}, max_connections = {200 + number}, group_replication_member_weight = 70")
+        sql(server, "SET PERSIST_ONLY ft_min_word_len = 4, sort_buffer_size = 524288, offline_mode = ON")
+    assert differences() == [f"{COMPONENT} is missing on demo-2"]
+    before = dict(sql(new, PERSISTED_SQL))
+    for _ in range(2):
+        inherit_configuration(read_topology(kube, "demo"), "demo-2", ROOT)
+    assert differences() == []
+    assert sql(new, VALUES) == sql(old[0], VALUES)
+    added = dict(sql(new, PERSISTED_SQL)).keys() - before.keys()
+    assert added >= {"ft_min_word_len", "sort_buffer_size", "time_zone"}
+    assert not added & {"max_connections", "group_replication_member_weight", "offline_mode"}
+    unchanged = "SELECT @@super_read_only, @@global.sort_buffer_size, LOCATE(@@server_uuid, @@gtid_executed)"
+    assert sql(new, unchanged) == [(1, 262144, 0)]
