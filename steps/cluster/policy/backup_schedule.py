@@ -41,6 +41,13 @@ class BackupSchedule:
     @classmethod
     def parse(cls, text: str) -> BackupSchedule:
         """Parse the annotation. Raise ValueError with the reason if it is invalid."""
+        schedule = cls._parse_any(text)
+        if len(CronSim(schedule.expression, datetime.now(UTC)).minutes) > MOST_PER_HOUR:
+            raise ValueError("the shortest interval is five minutes")
+        return schedule
+
+    @classmethod
+    def _parse_any(cls, text: str) -> BackupSchedule:
         words = text.strip().strip("'\"").split()
         zone: tzinfo = UTC
         if words and (prefix := re.fullmatch("(?:CRON_)?TZ=(.*)", words[0], re.IGNORECASE)):
@@ -55,12 +62,9 @@ class BackupSchedule:
             raise ValueError(_EXAMPLE)
         expression = _as_in_kubernetes(expression)
         try:
-            times = CronSim(expression, datetime.now(zone))
-            next(times)
+            next(CronSim(expression, datetime.now(zone)))
         except (CronSimError, StopIteration) as error:
             raise ValueError(f"{str(error).lower() or 'it matches no time'}; {_EXAMPLE}") from error
-        if len(times.minutes) > MOST_PER_HOUR:
-            raise ValueError("the shortest interval is five minutes")
         return cls(expression, zone)
 
     def times(self, start: datetime, *, reverse: bool = False) -> Iterator[datetime]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 
 import click
 
@@ -27,6 +28,7 @@ from steps.core.parameters import describe
 from steps.core.registry import steps_of
 from steps.core.report.text import sentence
 from steps.orchestration.schedules import start
+from steps.orchestration.schedules._missed import missed_run
 from steps.orchestration.schedules.idle import SCHEDULE
 
 CHECK = "schedules"
@@ -78,6 +80,8 @@ def stopped_schedules(schedules: Sequence[Object], cluster: Cluster | None = Non
         elif errors:
             seen = f"the CronWorkflow {name} could not create its run: {errors[0].get('message', '').rstrip('.')}"
             yield StoppedSchedule(name, seen, effect, f"kubectl get {target} -o yaml")
+        elif missed := missed_run(schedule, datetime.now(UTC)):
+            yield StoppedSchedule(name, f"the CronWorkflow {name} {missed}", effect, f"kubectl get {target} -o yaml")
 
 
 def parameter_problems(cluster: Cluster, find_template: Callable[[str], Object | None]) -> dict[str, str]:

@@ -1,0 +1,53 @@
+"""Tests that a CronWorkflow which Argo silently ignores is found by its missed run."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from steps.orchestration.schedules._missed import missed_run
+from steps.orchestration.schedules.status import stopped_schedules
+
+SUNDAY_NOON = datetime(2026, 12, 27, 12, tzinfo=UTC)
+EARLIER, LATER = "2026-12-01T00:00:00Z", "2026-12-27T03:00:00Z"
+
+
+def schedule(expression="0 3 * * 7", metadata=(), status=(), **spec):
+    return {
+        "metadata": {"name": "nightly-backup", "namespace": "a", "creationTimestamp": EARLIER, **dict(metadata)},
+        "spec": {"schedules": [expression], "timezone": "UTC", **spec},
+        "status": dict(status),
+    }
+
+
+def changed(field):
+    return {"managedFields": [{"time": LATER, "fieldsV1": {field: {}}}]}
+
+
+@pytest.mark.parametrize(
+    ("found", "expected"),
+    [
+        (schedule(), "did not run at 2026-12-27 03:00 UTC"),
+        (schedule(timezone="Europe/Berlin"), "did not run at 2026-12-27 02:00 UTC"),
+        (schedule(metadata=changed("f:status")), "did not run"),
+        (schedule("at night"), "invalid schedule"),
+    ],
+)
+def test_missed_run_is_reported(found, expected):
+    assert expected in missed_run(found, SUNDAY_NOON)
+    assert [each.name for each in stopped_schedules([found])] == ["nightly-backup"]
+
+
+@pytest.mark.parametrize(
+    "found",
+    [
+        schedule(status={"lastScheduledTime": LATER}),
+        schedule(status={"active": [{"name": "earlier-run"}]}),
+        schedule(metadata={"creationTimestamp": LATER}),
+        schedule(metadata=changed("f:spec")),
+        schedule("* * * * *", status={"lastScheduledTime": "2026-12-27T11:29:00Z"}),
+        schedule("@every 90m"),
+        schedule(when="false"),
+    ],
+)
+def test_run_that_was_not_due_is_not_reported(found):
+    assert missed_run(found, SUNDAY_NOON) == ""
