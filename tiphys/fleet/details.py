@@ -11,7 +11,7 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.pods import is_ready, name_of
-from steps.clients.kube.workflows import phase_of
+from steps.clients.kube.workflows import nodes_of, phase_of
 from steps.cluster.client import CLUSTER_LABEL, NO_REPLICA
 from steps.cluster.health.placement import ROLE_LABEL
 from steps.cluster.policy.auto_repair import AUTO_REPAIR, REPAIR, RUNBOOKS, RepairPolicy
@@ -107,7 +107,7 @@ def _safeguards(row: Row, resource: InnoDBCluster, now: datetime) -> list[Safegu
 
     runs = [run for run in row.runs if arguments_of(run).get("cluster") == row.cluster]
     is_guarded = any(template_of(run) == GUARD and phase_of(run) == "Running" for run in runs)
-    nodes = (node for run in runs for node in ((run.get("status") or {}).get("nodes") or {}).values())
+    nodes = (node for run in runs for node in nodes_of(run).values())
     answered = _latest(node for node in nodes if node.get("templateName") == "approval-form")
     repaired = _latest(run.get("status") or {} for run in runs if template_of(run) == AUTO_REPAIR)
     backed_up = row.backup.at if row.backup else None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.failures import describe, failures_of, next_of
 from steps.clients.kube.pods import name_of
@@ -11,13 +12,13 @@ from steps.cluster.health.finding import WARNING, Finding, unknown
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
 from steps.core.documents import lookup
-from steps.core.errors import StepError, Temporary
+from steps.core.errors import BadParameters, Refused
 from steps.core.submission import submit
 
 _CHECK = "last backup"
 _RUNS = "workflows.argoproj.io/workflow-template=backup"
-_FAULTS = (StepError.exit_code, Temporary.exit_code)
-"""The exit codes of a backup that was tried. A refused request or a stopped run says nothing about the cluster."""
+_NOT_TRIED = (BadParameters.exit_code, Refused.exit_code)
+"""A refused request, like a stopped run, says nothing about the cluster."""
 
 
 def check_last_backup(kube: Kube, cluster: Cluster) -> list[Finding]:
@@ -34,10 +35,16 @@ def check_last_backup(kube: Kube, cluster: Cluster) -> list[Finding]:
     last = max(ended, key=lambda run: str(lookup(run, "status", "finishedAt") or ""), default=None)
     if last is None or phase_of(last) not in FAILED:
         return []
-    failures = [each for each in failures_of(nodes_of(last).values()) if each.code in _FAULTS]
-    if not failures:
+    if not (cause := _cause(last)):
         return []
-    seen = f"the last backup, {name_of(last)}, failed: {describe(failures, 'backup').rstrip('.'):.300}"
+    seen = f"the last backup, {name_of(last)}, failed: {cause.rstrip('.'):.300}"
     cures = [each for each in next_of(last) if each.runbook != "check-cluster"]
     again = submit("backup", f"The backup {name_of(last)} failed.", cluster=cluster.name)
     return [Finding(_CHECK, WARNING, seen, "newer data is in no backup", advice=[*cures, again])]
+
+
+def _cause(run: Object) -> str:
+    """Return why a backup has failed, or an empty string if it was not tried."""
+    if not (nodes := nodes_of(run)):  # Argo has offloaded them, or the run has ended in a queue.
+        return str(run["status"].get("message") or "Argo gives no reason")
+    return describe([each for each in failures_of(nodes.values()) if each.code not in _NOT_TRIED], "backup")

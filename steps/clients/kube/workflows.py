@@ -44,7 +44,7 @@ def phase_of(workflow: Object) -> str:
     """
     status = workflow.get("status") or {}
     if status.get("phase") == "Succeeded" and (workflow.get("spec") or {}).get("shutdown") == "Terminate":
-        root = (status.get("nodes") or {}).get(workflow["metadata"]["name"]) or {}
+        root = nodes_of(workflow).get(workflow["metadata"]["name"]) or {}
         if root.get("phase") in FAILED:
             return "Failed"
     return str(status.get("phase") or "")
@@ -76,9 +76,26 @@ def nodes_of(workflow: Object) -> dict[str, Object]:
     """Return a run's nodes by ID, decompressing them if Argo stored them in `compressedNodes`."""
     status = workflow.get("status") or {}
     if (packed := status.get("compressedNodes")) and not status.get("nodes"):
-        nodes: dict[str, Object] = json.loads(gzip.decompress(base64.b64decode(packed)))
+        nodes: dict[str, Object] = json.loads(_decompress(base64.b64decode(packed)))
         return nodes
     return status.get("nodes") or {}
+
+
+def _decompress(packed: bytes) -> bytes:
+    """Detect the algorithm as Argo 4.1 does (util/file/fileutil.go). Only Brotli has no magic number."""
+    import brotli
+    import zstandard
+
+    if packed.startswith(b"\x1f\x8b"):
+        return gzip.decompress(packed)
+    if packed.startswith(zstandard.FRAME_HEADER):
+        return zstandard.ZstdDecompressor().decompressobj().decompress(packed)
+    return bytes(brotli.decompress(packed))
+
+
+def _is_offloaded(workflow: Object) -> bool:
+    """Return whether a run's nodes are only in Argo's database."""
+    return bool((workflow.get("status") or {}).get("offloadNodeStatusVersion")) and not nodes_of(workflow)
 
 
 def outputs_of(workflow: Object) -> dict[str, str]:
@@ -137,7 +154,7 @@ def resume_patch(workflow: Object, values: Mapping[str, str]) -> Object:
         raise BadParameters(f"run {name} has already finished with phase {phase_of(workflow)} and cannot be resumed")
     if spec.get("shutdown"):
         raise BadParameters(f"run {name} is being shut down ({spec['shutdown']}) and cannot be resumed")
-    if status.get("offloadNodeStatusVersion") and not nodes_of(workflow):
+    if _is_offloaded(workflow):
         raise BadParameters(
             f"the node status of run {name} is offloaded to the Argo server's database; resume it in the Argo UI, or "
             f"run `argo resume {name}` with ARGO_SERVER set"

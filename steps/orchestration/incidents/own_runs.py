@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import is_over, phase_of
+from steps.clients.kube.workflows import _is_offloaded, is_over, phase_of
 from steps.cluster.locks import cluster_lock
 from steps.cluster.resource import Cluster
 from steps.core.runbook import Disruption, declarations
@@ -59,7 +59,7 @@ def active_run(
         arguments = arguments_of(run)
         if is_dry_run(arguments) or cluster not in (None, arguments.get("cluster")):
             continue
-        for node in step_nodes(run):
+        for node in _assumed_nodes(run) if _is_offloaded(run) else step_nodes(run):
             if node.get("templateName") not in steps:
                 continue
             started, finished = (parse_event_time(node.get(key) or "") for key in ("startedAt", "finishedAt"))
@@ -69,3 +69,11 @@ def active_run(
             if started and started - MARGIN <= end and (finished is None or start < finished):
                 return name_of(run)
     return ""
+
+
+def _assumed_nodes(run: Object) -> list[Object]:
+    """Return nodes as if each step of a run had lasted as long as the run."""
+    status = run["status"]
+    templates = (status.get("storedWorkflowTemplateSpec") or run["spec"]).get("templates") or []
+    times = {key: status.get(key) for key in ("startedAt", "finishedAt")}
+    return [{"templateName": each["name"], **times} for each in templates]

@@ -21,6 +21,7 @@ from steps.clients.kube.errors import Conflict, Unreachable
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import (
     FAILED,
+    _is_offloaded,
     artifact_key,
     is_over,
     lock_wait_message,
@@ -207,7 +208,7 @@ class GameDay:
             child.phase = phase_of(workflow)
             child.message = child.message or failure_message(workflow)
             if is_over(workflow):
-                child.report, child.page = artifact_key(workflow, "report-json"), artifact_key(workflow, "report-html")
+                child.report, child.page = _report_key(workflow, "json"), _report_key(workflow, "html")
                 return
             if self._approve(workflow):
                 continue
@@ -289,12 +290,20 @@ class GameDay:
         return ""
 
 
+def _report_key(drill: Object, extension: str) -> str:
+    if _is_offloaded(drill):
+        return f"runs/{name_of(drill)}/{drill['metadata']['uid']}/report.{extension}"
+    return artifact_key(drill, f"report-{extension}")
+
+
 def _activity(workflow: Object) -> str:
     """Describe what a drill's Workflow is currently doing, for the log."""
     if suspended_nodes(workflow):
         return "waiting for approval: tiphys resume {name} -p approve=YES|NO -n {namespace}".format(
             **workflow["metadata"]
         )
+    if _is_offloaded(workflow):
+        return "its steps are only in Argo's database; if it waits for approval, answer in the Argo UI"
     if steps := running_steps(workflow):
         return ", ".join(steps)
     message = lock_wait_message(workflow) or str((workflow.get("status") or {}).get("message") or "")
