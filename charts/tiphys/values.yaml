@@ -95,6 +95,9 @@ tolerations: []
 # Node selector for every pod.
 nodeSelector: {}
 
+# Annotations for every pod, such as those of a service mesh.
+podAnnotations: {}
+
 # Changes to the requests and limits in docs/install.md. `none` removes one. The key `all` applies to every container.
 # The keys steps, measuring, reading, copying, archiver, executor, events, bus, busSidecars and gateway override it.
 # For example:

@@ -120,6 +120,7 @@ def _pod_values(**bus: Object) -> Object:
             ),
         },
         "nodeSelector": _map(_KEY, _LABEL),
+        "podAnnotations": _map(_KEY, {"type": ["string", "integer", "boolean"]}),
         "resources": _fields(**dict.fromkeys(SIZES, _fields(requests=amounts, limits=amounts))),
         "omitRunAsUser": _BOOLEAN,
         "allowEviction": _BOOLEAN,

@@ -20,16 +20,20 @@ def apply(objects: list[Object], values: Object) -> None:
         match manifest["kind"]:
             case "WorkflowTemplate":
                 _place(manifest["spec"], values)
+                _annotate(manifest["spec"], "podMetadata", values)
                 _adapt_steps(manifest["spec"], values)
             case "EventSource" | "Sensor":
                 _place(manifest["spec"]["template"], values)
+                _annotate(manifest["spec"]["template"], "metadata", values)
                 _resize(manifest["spec"]["template"]["container"], "events", values)
             case "Deployment":
                 _place(manifest["spec"]["template"]["spec"], values)
+                _annotate(manifest["spec"]["template"], "metadata", values)
                 for container in manifest["spec"]["template"]["spec"]["containers"]:
                     _resize(container, "gateway", values)
             case "EventBus":
                 _place(manifest["spec"]["jetstream"], values)
+                _annotate(manifest["spec"]["jetstream"], "metadata", values)
                 _adapt_bus(manifest["spec"]["jetstream"], values)
 
 
@@ -41,6 +45,13 @@ def _place(pod: Object, values: Object) -> None:
     if values.get("omitRunAsUser"):
         for field in ("runAsUser", "runAsGroup", "fsGroup"):
             pod["securityContext"].pop(field, None)
+
+
+def _annotate(owner: Object, key: str, values: Object) -> None:
+    if given := values.get("podAnnotations"):
+        metadata = owner.get(key, {})
+        annotations = {name: _text(value) for name, value in given.items()}
+        owner[key] = metadata | {"annotations": metadata.get("annotations", {}) | annotations}
 
 
 def _resize(container: Object, size: str, values: Object) -> None:

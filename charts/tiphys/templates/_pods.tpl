@@ -12,6 +12,10 @@
   {{- if $values.omitRunAsUser }}
     {{- $_ := set $spec "securityContext" (omit $spec.securityContext "runAsUser" "runAsGroup" "fsGroup") }}
   {{- end }}
+  {{- with $values.podAnnotations }}
+    {{- $_ := set $spec $key (get $spec $key | default dict) }}
+    {{- include "tiphys.add" (list (get $spec $key) "annotations" .) }}
+  {{- end }}
   {{- with $values.commonLabels }}
     {{- $_ := set $spec $key (get $spec $key | default dict) }}
     {{- include "tiphys.add" (list (get $spec $key) "labels" .) }}

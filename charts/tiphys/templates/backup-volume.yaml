@@ -34,9 +34,10 @@ data:
     {{- $_ := set $object.spec.resources.requests "storage" $volume.size }}
   {{- else if eq $object.kind "Deployment" }}
     {{- $pod := $object.spec.template }}
-    {{- include "tiphys.pods" (list (omit $.Values.AsMap "commonLabels") $pod.spec "") }}
+    {{- include "tiphys.pods" (list (omit $.Values.AsMap "commonLabels" "podAnnotations") $pod.spec "") }}
     {{- /* The Service selects the pod by its name label. */}}
     {{- include "tiphys.add" (list $pod.metadata "labels" (omit ($.Values.commonLabels | default dict) "app.kubernetes.io/name")) }}
+    {{- include "tiphys.add" (list $pod.metadata "annotations" $.Values.podAnnotations) }}
     {{- include "tiphys.add" (list $pod.metadata "annotations" $annotations) }}
     {{- range $pod.spec.containers }}
       {{- include "tiphys.resources" (list $.Values . "gateway") }}

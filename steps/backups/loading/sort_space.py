@@ -9,6 +9,8 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable
+from itertools import chain
+from pathlib import PurePosixPath
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
@@ -62,20 +64,30 @@ def _room(kube: Kube, pod: Object, credentials: Credentials, sharing: int) -> in
         return 0
     with session(address, SERVER_PORT, credentials, what=name_of(pod)) as connection:
         ((folders,),) = query(connection, "SELECT COALESCE(@@global.innodb_tmpdir, @@tmpdir)")
-    rooms = [limit // 2 for limit in _limits(pod)]
+    rooms = []
     for folder in folders.split(":"):
+        rooms += [limit // 2 for limit in _limits(pod, folder)]
         total, used = parse_df(kube.execute(name_of(pod), "mysql", ["df", "-Pk", folder], timeout=15).stdout) or (0, 0)
         rooms.append(int(total * (1 - _RESERVE) - used) // sharing)
     return max(0, min(rooms))
 
 
-def _limits(pod: Object) -> list[int]:
+def _limits(pod: Object, folder: str) -> list[int]:
     """Return the limits of local storage at which a pod is evicted. `df` does not show them."""
     spec = pod["spec"]
     limits = [
         ((each.get("resources") or {}).get("limits") or {}).get("ephemeral-storage") for each in spec["containers"]
     ]
-    directories = [each["emptyDir"] or {} for each in spec.get("volumes") or [] if "emptyDir" in each]
+    volumes = [each for each in spec.get("volumes") or [] if each["name"] == _volume_of(spec, folder)]
+    directories = [each["emptyDir"] or {} for each in volumes if "emptyDir" in each]
     # A directory in memory counts against the container's memory limit.
     limits += ["0" if each.get("medium") else each.get("sizeLimit") for each in directories]
     return [quantity(str(limit)) for limit in limits if limit]
+
+
+def _volume_of(spec: Object, folder: str) -> str | None:
+    """Return the name of the volume that contains a folder of the server's container."""
+    mounts = [each.get("volumeMounts") or [] for each in spec["containers"] if each["name"] == "mysql"]
+    names = {PurePosixPath(each["mountPath"]): str(each["name"]) for each in chain(*mounts)}
+    path = PurePosixPath(folder)
+    return next((names[each] for each in (path, *path.parents) if each in names), None)

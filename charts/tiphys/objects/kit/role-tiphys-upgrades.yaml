@@ -16,6 +16,40 @@ rules:
       - list
       - patch
   - apiGroups:
+      - mysql.oracle.com
+    resources:
+      - innodbclusters
+    verbs:
+      - create
+      - delete
+  - apiGroups:
+      - ''
+    resources:
+      - secrets
+    verbs:
+      - create
+      - delete
+  - apiGroups:
+      - ''
+    resources:
+      - persistentvolumeclaims
+    verbs:
+      - list
+      - delete
+  - apiGroups:
+      - ''
+    resources:
+      - resourcequotas
+      - limitranges
+    verbs:
+      - list
+  - apiGroups:
+      - argoproj.io
+    resources:
+      - workflows
+    verbs:
+      - list
+  - apiGroups:
       - apps
     resources:
       - statefulsets

@@ -21,6 +21,7 @@ KINDS = ("WorkflowTemplate", "EventSource", "Sensor", "EventBus")
 VALUES = """
 nodeSelector: {pool: dba, generation: 7, ssd: true}
 tolerations: [{key: dedicated, operator: Exists}]
+podAnnotations: {traffic.sidecar.istio.io/excludeInboundPorts: 3307}
 omitRunAsUser: true
 allowEviction: true
 resources:
@@ -65,6 +66,8 @@ def test_every_container_has_requests_and_limits_and_the_bus_has_a_volume(overla
 def test_values_reach_every_pod_and_container(changed: Objects) -> None:
     for pod in pods(changed):
         assert pod["nodeSelector"] == {"pool": "dba", "generation": "7", "ssd": "true"}
+        annotations = (pod.get("podMetadata") or pod["metadata"])["annotations"]
+        assert annotations["traffic.sidecar.istio.io/excludeInboundPorts"] == "3307"
         assert pod["tolerations"] == [{"key": "dedicated", "operator": "Exists"}]
         assert set(pod["securityContext"]) == {"runAsNonRoot", "seccompProfile"}
     resources = [each["resources"] for pod in pods(changed) for each in containers(pod)]

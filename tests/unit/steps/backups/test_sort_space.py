@@ -9,12 +9,13 @@ from steps.backups.loading import sort_space
 from steps.clients.kube.errors import Forbidden
 
 GIB = 2**30
+SERVER = {"name": "mysql", "volumeMounts": [{"name": "tmp", "mountPath": "/tmp/"}]}
 
 
 def pod(number, node, **spec):
     return {
         "metadata": {"name": f"demo-{number}"},
-        "spec": {"nodeName": node, "containers": [{}], **spec},
+        "spec": {"nodeName": node, "containers": [SERVER], **spec},
         "status": {"podIP": f"10.0.0.{number}"},
     }
 
@@ -40,10 +41,15 @@ def room(pods, execute):
         ([pod(0, "a"), pod(1, "b")], 15, 60),
         ([pod(0, "a"), pod(1, "a")], 15, 30),
         ([pod(0, "a")], 80, 0),
-        ([pod(0, "a"), pod(1, "b", containers=[{"resources": {"limits": {"ephemeral-storage": "8Gi"}}}])], 15, 4),
-        ([pod(0, "a", volumes=[{"emptyDir": {"medium": "Memory"}}])], 15, 0),
+        (
+            [pod(0, "a"), pod(1, "b", containers=[{**SERVER, "resources": {"limits": {"ephemeral-storage": "8Gi"}}}])],
+            15,
+            4,
+        ),
+        ([pod(0, "a", volumes=[{"name": "tmp", "emptyDir": {"medium": "Memory"}}])], 15, 0),
+        ([pod(0, "a", volumes=[{"name": "istio-envoy", "emptyDir": {"medium": "Memory"}}])], 15, 60),
     ],
-    ids=["two nodes", "one node", "nearly full", "storage limit", "directory in memory"],
+    ids=["two nodes", "one node", "nearly full", "storage limit", "directory in memory", "directory of a sidecar"],
 )
 def test_room_is_that_of_the_member_with_the_least(pods, used, expected):
     assert room(pods, lambda *_, **__: df(100, used)) == expected * GIB
