@@ -26,6 +26,7 @@ from steps.core.submission import submit
 from steps.core.threads import start_daemon
 
 _ANNOTATION = "tiphys.dev/enabled-events"
+_READ_ONLY_SCHEMAS = "SELECT schema_name FROM information_schema.schemata_extensions WHERE options LIKE '%READ ONLY=1%'"
 _PRIMARY_SECONDS = 60.0
 _WATCH_SECONDS = 1.0
 _WATCH_END_SECONDS = 10.0
@@ -91,6 +92,8 @@ def enable_events(kube: Kube, name: str, *, only_recorded: bool = True) -> list[
     credentials, recorded = find_login(kube, cluster).credentials, recorded_events(cluster)
     found = _read(kube, cluster, credentials)
     wanted = [event for event in found.stopped if event.version in recorded or not only_recorded]
+    if wanted and only_recorded:
+        wanted = _in_writable_schemas(found, wanted, credentials)
     if wanted:
         errors = _enable(found, wanted, credentials)
         names = {str(event) for event in wanted}
@@ -106,6 +109,19 @@ def enable_events(kube: Kube, name: str, *, only_recorded: bool = True) -> list[
     if recorded:
         kube.annotate(CLUSTERS, name, {_ANNOTATION: None})
     return wanted
+
+
+def _in_writable_schemas(found: GroupEvents, events: Sequence[Event], credentials: Credentials) -> list[Event]:
+    """Leave out the events that MySQL would refuse to enable with error 3989, and warn about them."""
+    with session(found.primary.address, SERVER_PORT, credentials, what=found.primary.pod) as connection:
+        read_only = {schema for (schema,) in query(connection, _READ_ONLY_SCHEMAS)}
+    if stopped := [event for event in events if event.schema in read_only]:
+        cure = "Make it writable, then run repair-cluster."
+        log(
+            "warning-given",
+            message=f"These events stay off, because their schema is READ ONLY: {_names(stopped)}. {cure}",
+        )
+    return [event for event in events if event.schema not in read_only]
 
 
 def _record(kube: Kube, name: str) -> bool:

@@ -9,7 +9,7 @@ from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
 from steps.clients.mysql.connection import session
-from steps.cluster.events.handover import recorded_events
+from steps.cluster.events.handover import enable_events, recorded_events
 from steps.cluster.topology import read_topology
 from steps.core.advice import Risk
 from steps.core.errors import StepError, Temporary
@@ -133,14 +133,16 @@ def test_interrupted_run_is_finished_from_its_record(group, kube, monkeypatch, s
 
 
 @pytest.mark.variation
-def test_run_fails_without_a_rollback_if_mysql_refuses_an_event(group, kube):
+def test_event_in_a_read_only_schema_is_a_warning_with_a_cure(group, kube, capsys):
     sql(group[0], "ALTER SCHEMA s READ ONLY = 1")
     try:
+        switch("demo-1")
+        assert "their schema is READ ONLY: s.tick" in capsys.readouterr().err and event_findings(kube)
         with pytest.raises(StepError, match=r"could not be enabled on demo-1: s\.tické.*read only"):
-            switch("demo-1")
+            enable_events(kube, "demo", only_recorded=False)
     finally:
         sql(group[1], "ALTER SCHEMA s READ ONLY = 0")
-    roll_back_run.function("tiphys", "demo", "switch-1", keep_ledger=False)
+    repair_cluster.function("tiphys", "demo", "run-1", **DECISIONS, timeout_seconds=60, kept_gtids=None)
     assert sql(group[1], STATUS) == RUNNING
 
 
