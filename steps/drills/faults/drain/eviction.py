@@ -164,6 +164,8 @@ def _decide(pod: Object, policy: Policy) -> Decision:
     if namespace == policy.namespace and labels.get(WORKFLOW_LABEL) == policy.workflow:
         # Do not evict this workflow's pods. The drain step runs on another node, but an earlier step may have run here.
         return decision(Action.SKIP, OWN_STEP)
+    if meta.get("deletionTimestamp"):
+        return decision(Action.EVICT)  # It loses nothing by the drain, which only waits for it.
     is_of_cluster = namespace == policy.namespace and labels.get(CLUSTER_LABEL) == policy.cluster
     volumes = [str(volume["name"]) for volume in spec.get("volumes") or [] if "emptyDir" in volume]
     # Ignore disposable emptyDir volumes. Otherwise, any Sensor or running Argo step on the node would block the drain.

@@ -26,7 +26,7 @@ OWNED: dict[str, Any] = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": 
 def new_pod(name: str = "p", **changes: Any) -> dict[str, Any]:
     """Return a pod object. By default it has a controller."""
     meta: dict[str, Any] = {"name": name, "namespace": "tiphys", "uid": f"uid-{name}", "ownerReferences": [OWNED]}
-    for key in ("namespace", "labels", "annotations", "ownerReferences"):
+    for key in ("namespace", "labels", "annotations", "ownerReferences", "deletionTimestamp"):
         if key in changes:
             meta[key] = changes.pop(key)
     phase = changes.pop("phase", "Running")
@@ -66,6 +66,7 @@ MEMBER: dict[str, Any] = {"labels": {"mysql.oracle.com/cluster": "demo"}}
         (new_pod(ownerReferences=[]), Action.REFUSE, "force=true"),
         (new_pod(ownerReferences=[{**OWNED, "controller": False}]), Action.REFUSE, "no controller"),
         (new_pod(**SCRATCH), Action.REFUSE, "emptyDir tmp"),
+        (new_pod(**SCRATCH, ownerReferences=[], deletionTimestamp="2026-12-31T00:00:00Z"), Action.EVICT, ""),
         (new_pod(**SCRATCH, **MEMBER), Action.EVICT, ""),
         (new_pod(**SCRATCH, **MEMBER, namespace="other"), Action.REFUSE, "emptyDir tmp"),
     ],
