@@ -39,7 +39,14 @@ from steps.cluster.spec.innodbcluster import (
     secret_name,
 )
 from steps.cluster.spec.quota import fit_quota
-from steps.cluster.waiting import ClusterRejected, ClusterSnapshot, is_rejected, wait_until
+from steps.cluster.waiting import (
+    OPERATOR_SECONDS,
+    ClusterRejected,
+    ClusterSnapshot,
+    is_rejected,
+    read_settled_cluster,
+    wait_until,
+)
 from steps.cluster.write_check import prove_write
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import Refused, Temporary
@@ -212,6 +219,8 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             self.ready = wait_until(kube, cluster, self.credentials, unmet, what=goal, deadline=found.deadline)
         except ClusterRejected as error:
             raise rejection_error(kube, self.resource) from error
+        if self.ready.pending.reasons():  # A member is ONLINE before the operator has added it to the metadata.
+            read_settled_cluster(kube, cluster, self.credentials, seconds=min(OPERATOR_SECONDS, found.deadline - now()))
 
     def verify(self, found: _Found) -> None:
         assert self.ready is not None
