@@ -20,7 +20,7 @@ def python_packages() -> Iterator[dict[str, Any]]:
     """Yield the Python packages installed in this environment."""
     for distribution in distributions():
         name = str(distribution.metadata["Name"]).lower().replace("_", "-")
-        licence = distribution.metadata["License-Expression"]
+        licence = distribution.metadata.json.get("license_expression")
         component = {
             "type": "library",
             "name": name,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -10,7 +11,9 @@ import click
 
 from tiphys.clients.cluster import Cluster
 from tiphys.commands.runs import cluster_options
+from tiphys.doctor.findings import terminal_width
 from tiphys.errors import NotFound, ToolError
+from tiphys.runs._wrapping import fitted
 from tiphys.runs.printed import submit_command
 
 if TYPE_CHECKING:
@@ -148,11 +151,10 @@ def show_backup(cluster: Cluster, name: str, source_cluster: str | None, output:
         manifest = Manifest.parse(bucket.get(backup_prefix(backup.name) + MANIFEST), physical=True)
         bucket_name, span = bucket.name, _spans(bucket, [backup]).get(backup.name)
     if output == "table":
-        click.echo(
-            "\n".join(page(backup, manifest, decision, catalog.at, bucket_name, bucket.prefix, cluster.namespace))
-        )
+        lines = page(backup, manifest, decision, catalog.at, bucket_name, bucket.prefix, cluster.namespace)
         if span:
-            click.echo(f"With -p until=TIME: {span_text(span)}")
+            lines.append(f"With -p until=TIME: {span_text(span)}")
+        click.echo("\n".join(fitted(lines, terminal_width(sys.stdout))))
     else:
         more: dict[str, Any] = {"files": len(manifest.files), "tables": manifest.tables, "keyless": manifest.keyless}
         if manifest.physical:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import sys
 import time
 from typing import IO, TYPE_CHECKING, Any
@@ -94,6 +95,7 @@ WAITED_FOR = ("workflows-controller", "events-controller", "event-bus-version")
 @click.option(
     "--timeout", type=click.FloatRange(min=0), default=300, show_default=True, help="Maximum time to wait, in seconds."
 )
+@click.option("--verbose", is_flag=True, help="On a terminal, list each object instead of showing the progress.")
 @installation_options
 def install(  # noqa: C901
     kube: Kube,
@@ -124,6 +126,7 @@ def install(  # noqa: C901
     backup_volume: str = "",
     backup_claim: str = "",
     backup_gateway_image: str = "",
+    verbose: bool = False,
 ) -> None:
     """Install Tiphys in a cluster, or upgrade it to this version.
 
@@ -195,7 +198,15 @@ def install(  # noqa: C901
         bus.replace_bus(kube, replacement, seconds=timeout, report=_print_action)
         install_plan = compare()
     saved_options = {**options.remembered(), "version": loaded.version}
-    is_new = apply.execute(kube, install_plan, saved_options, force=force_conflicts, report=_print_action)
+    lists_objects = verbose or not _is_terminal()
+    with progress_bar("Applying", len(install_plan.changes)) as progress:
+        numbers = itertools.count(1)
+
+        def count_action(_action: str, _name: str) -> None:
+            progress(min(next(numbers), len(install_plan.changes)), len(install_plan.changes))
+
+        report = _print_action if lists_objects else count_action
+        is_new = apply.execute(kube, install_plan, saved_options, force=force_conflicts, report=report)
     if replacement and replacement.stateful_set:
         bus.restart_bus(kube, replacement, seconds=timeout, report=_print_action)
     for change in install_plan.changes:
@@ -209,8 +220,14 @@ def install(  # noqa: C901
     if checks_image and not had_namespace:
         _check_image(kube, objects, "all objects were applied, but no run can start", "")
     if then_wait:
-        _wait(kube, objects, timeout, 0 if install_plan.is_empty else ready.SETTLE_SECONDS, failed_before)
+        _wait(
+            kube, objects, timeout, 0 if install_plan.is_empty else ready.SETTLE_SECONDS, failed_before, lists_objects
+        )
     _print_next_steps(kube, selected, objects, is_new)
+
+
+def _is_terminal() -> bool:
+    return sys.stdout.isatty()
 
 
 def refuse_local(kube: Kube) -> None:
@@ -360,7 +377,12 @@ def progress_bar(title: str, total: int) -> Any:
 
 
 def _wait(
-    kube: Kube, objects: list[dict[str, Any]], seconds: float, settle_seconds: float, failed_before: set[str]
+    kube: Kube,
+    objects: list[dict[str, Any]],
+    seconds: float,
+    settle_seconds: float,
+    failed_before: set[str],
+    lists_objects: bool,
 ) -> None:
     """Wait until Argo Events has started the applied objects, printing those that are not ready.
 
@@ -368,17 +390,24 @@ def _wait(
         ToolError: Some objects are not ready within `seconds`.
     """
     from steps.clients.s3.gateway import NAME
+    from steps.core.report.text import join_names
     from tiphys.install import ready, volume_owner
 
     started_at, denied = time.monotonic(), None
     waiting: dict[str, str] = {}
+    shown = set[str]()
     for waiting in ready.watch(kube, objects, seconds, settle_seconds):
-        for name, reason in waiting.items():
-            click.echo(f"waiting   {name}: {reason}")
+        if lists_objects:
+            _print_waiting(waiting)
+        elif kinds := sorted({name.partition("/")[0] for name in waiting} - shown):
+            # The reasons would mislead, because a Sensor's pod fails until the bus is ready.
+            click.echo(f"Waiting for the pods of each {join_names(kinds)}.")
+            shown.update(kinds)
         if f"Deployment/{NAME}" in waiting and not denied and (denied := volume_owner.find_denied_gateway(kube)):
             volume_owner.change_owner(kube, denied)
             click.echo(f"changed   the owner of the volume {NAME}, which ignores fsGroup")
     if waiting:
+        _print_waiting({} if lists_objects else waiting)
         raise ToolError(
             f"not ready after {seconds:.0f} s: {', '.join(waiting)}. All objects were applied. To find the cause, "
             f"run `tiphys doctor -n {kube.namespace}` and `kubectl -n {kube.namespace} get pods`"
@@ -387,7 +416,12 @@ def _wait(
         click.echo(f"warning: step pods failed during the install: {', '.join(failed)}", err=True)
         click.echo(f"To find the cause: tiphys runs -n {kube.namespace}", err=True)
     elif names := ready.describe(objects):
-        click.echo(f"Ready after {time.monotonic() - started_at:.0f} s: {names}.")
+        click.echo(f"Ready after {time.monotonic() - started_at:.0f} s{f': {names}' if lists_objects else ''}.")
+
+
+def _print_waiting(reasons: dict[str, str]) -> None:
+    for name, reason in reasons.items():
+        click.echo(f"waiting   {name}: {reason}")
 
 
 def _print_next_steps(kube: Kube, selected: Selection, objects: list[dict[str, Any]], is_new: bool) -> None:

@@ -289,3 +289,12 @@ def test_install_and_uninstall_refuse_the_local_platform(
     assert "`tiphys up` installs Tiphys" in run("uninstall", "--yes", code=1).output
     found = {item["check"]: item for item in json.loads(run("doctor", "--json", code=31).stdout)["findings"]}
     assert found["workflows-controller"]["level"] == "ok"
+
+
+def test_terminal_shows_objects_only_with_verbose(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tiphys.commands.install._is_terminal", lambda: True)
+    brief = install()
+    assert " objects: " in brief and "WorkflowTemplate/" not in brief
+    assert "created   NetworkPolicy/tiphys-steps" in install("--verbose", "--overlay", "production")
+    late = run("install", "--skip-checks", "--timeout", "0", code=1).output
+    assert "Waiting for the pods of each EventBus, EventSource and Sensor." in late and "waiting   EventBus/" in late
