@@ -16,7 +16,7 @@ SOAK = pytest -m soak --hypothesis-profile soak $(ARGS)
 
 .DEFAULT_GOAL := help
 .PHONY: help setup demo cluster programs tools soak-programs mysql test test-all test-older unit servers scenarios
-.PHONY: soak soak-servers soak-scenarios e2e lint format render docs bench ci clean
+.PHONY: soak soak-servers soak-scenarios e2e e2e-parts lint format render docs bench ci clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -77,9 +77,18 @@ soak-servers: soak-programs ## The unit and server tests of make soak (ARGS='-k 
 soak-scenarios: programs ## The scenarios of make soak
 	@$(SOAK) tests/scenarios 2>&1 | { trap '' INT; sed -u 's/^/scenarios | /'; }
 
-# These tests drain a node, so KUBECONFIG counts only if it is given on the command line.
-e2e: setup ## Test on a real cluster and drain a node: make e2e KUBECONFIG=...
-	@TIPHYS_E2E_KUBECONFIG='$(if $(findstring command,$(origin KUBECONFIG)),$(KUBECONFIG))' pytest tests/cluster
+# These options count only on the command line, so that the environment cannot select a cluster or allow a drain.
+given = $(if $(findstring command,$(origin $1)),$($1),$2)
+
+e2e: setup ## Run the runbooks on a cluster with Argo and the operator: make e2e KUBECONFIG=... (docs/end-to-end.md)
+	@exec python -m tests.help.e2e.runner --kubeconfig '$(call given,KUBECONFIG)' --tier '$(call given,TIER,main)' \
+		--step-image '$(call given,STEP_IMAGE)' --versions '$(call given,VERSIONS,9.7.4)' \
+		--storage-class '$(call given,STORAGE_CLASS)' --drain '$(call given,DRAIN,no)' \
+		--bucket '$(call given,BUCKET)' --s3-endpoint '$(call given,S3_ENDPOINT)' --s3-region '$(call given,S3_REGION)' \
+		--wordpress-image '$(call given,WORDPRESS_IMAGE)' --previous '$(call given,PREVIOUS)' -- $(ARGS)
+
+e2e-parts: setup ## Test evictions and the installer on a cluster, and drain a node: make e2e-parts KUBECONFIG=...
+	@TIPHYS_E2E_KUBECONFIG='$(call given,KUBECONFIG)' pytest tests/cluster
 
 lint: setup ## Check style, types and import layers
 	@ruff check .

@@ -124,6 +124,7 @@ nav:
       - formats.md
       - replay-rules.md
       - tested-with.md
+      - end-to-end.md
       - benchmarks.md
   - Develop:
       - architecture.md

@@ -1,4 +1,4 @@
-"""Fixtures for tests on a real cluster (`make e2e KUBECONFIG=...`). They cordon a node and evict their own pods."""
+"""Fixtures for tests on a real cluster (`make e2e-parts`). They cordon a node and evict their own pods."""
 
 from __future__ import annotations
 
@@ -42,7 +42,9 @@ def real(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Real]:
     """Return the cluster, with the Tiphys service accounts and RBAC rules installed."""
     named = os.environ.get(KUBECONFIG, "")
     if not named:
-        pytest.skip("no cluster was specified; run make e2e KUBECONFIG=/path/to/kubeconfig, which drains one node")
+        pytest.skip(
+            "no cluster was specified; run make e2e-parts KUBECONFIG=/path/to/kubeconfig, which drains one node"
+        )
     cluster = Real(Path(named).resolve(), tmp_path_factory.mktemp("accounts"))
     existed = cluster.kubectl("get", "namespace", NAMESPACE, "--ignore-not-found").strip()
     cluster.install()

@@ -32,7 +32,7 @@ EVERYWHERE = f"{KINDS},roles,rolebindings,serviceaccounts,configmaps,secrets,net
 def kubectl(monkeypatch: pytest.MonkeyPatch) -> Iterator[Kubectl]:
     named = os.environ.get(KUBECONFIG, "")
     if not named:
-        pytest.skip("no cluster was specified; run make e2e KUBECONFIG=/path/to/kubeconfig")
+        pytest.skip("no cluster was specified; run make e2e-parts KUBECONFIG=/path/to/kubeconfig")
     monkeypatch.setenv("KUBECONFIG", named)
 
     def call(*words: str) -> str:

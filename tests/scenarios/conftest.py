@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
+import base64
 from collections.abc import Iterator
-from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
 
-from tests.help.scenarios.join_guards import guarding_all_clusters
+from tests.help.scenarios.local_platform import local_platform
 from tests.help.scenarios.operator_changes import Changes, recorded
-from tests.help.scenarios.platform_run import UNSYNCED, Platform, older_version, start, stop
+from tests.help.scenarios.platform_run import UNSYNCED, Platform, older_version
 from tests.help.scenarios.schedules import postponed
 
 HERE = Path(__file__).parent
@@ -30,6 +30,8 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 def _group_of(item: pytest.Item) -> str:
     """Return the xdist group of a test. Each worker starts its own platform, and deploys `demo` if it needs it."""
+    if item.path.parent.name == "e2e":
+        return "e2e"
     if "demo" not in item.fixturenames:
         return "own-cluster"
     return "backups" if item.path.parent.name in ("backups", "restores") else "demo"
@@ -40,7 +42,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
     def position(item: pytest.Item) -> tuple[int, str]:
         name = item.path.stem
-        if not item.path.is_relative_to(HERE):
+        if not item.path.is_relative_to(HERE) or item.path.parent.name == "e2e":
             return 0, ""
         if name == "test_installed_demo":
             return 1, name  # It starts its own platform, so run it before the shared platform takes up memory.
@@ -51,18 +53,9 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.fixture(scope="session")
 def platform(request: pytest.FixtureRequest) -> Iterator[Platform]:
-    """Start a platform in a temporary directory, and fail the session if it leaves a process behind.
-
-    To save CPU, the CronWorkflows are postponed unless soak tests are selected. Use `run_schedule` to run one.
-    """
-    running = start()
-    try:
-        has_soak_tests = any(item.get_closest_marker("soak") for item in request.session.items)
-        with nullcontext() if has_soak_tests else postponed(running.kube), guarding_all_clusters(running.kube):
-            yield running
-    finally:
-        left = stop(running)
-    assert not left, f"tiphys down left processes behind: {left}"
+    has_soak_tests = any(item.get_closest_marker("soak") for item in request.session.items)
+    with local_platform(with_schedules=has_soak_tests) as running:
+        yield running
 
 
 @pytest.fixture(scope="session")
@@ -88,3 +81,15 @@ def without_reap(platform: Platform) -> Iterator[None]:
     """Keep `reap` from cleaning up during a test."""
     with postponed(platform.kube, "reap"):
         yield
+
+
+@pytest.fixture(scope="module")
+def backup_key(platform):
+    """Give the runs and this process a key, which physical backups require."""
+    key = base64.b64encode(bytes(range(32))).decode()
+    secret = {"metadata": {"name": "tiphys-backup-key"}, "stringData": {"key": key}}
+    platform.kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", **secret})
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("TIPHYS_BACKUP_KEY", key)
+        yield
+    platform.kube.delete("secrets", "tiphys-backup-key")

@@ -12,6 +12,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -27,6 +28,7 @@ from steps.core import advice
 from tests.help.local.platform import free_network, free_port
 from tests.help.waiting import eventually
 from tiphys.cli import cli
+from tiphys.clients.cluster import Address, Cluster
 from tiphys.local.innodbcluster.names import ANNOTATION_OPERATOR
 from tiphys.local.mysql.packages import find
 from tiphys.local.process.settings import NAMESPACE, PLATFORM_VARIABLE
@@ -74,6 +76,7 @@ class Platform:
 
     def __init__(self, home: Path, network: int, webhook_port: int) -> None:
         self.home, self.network, self.webhook_port = home, network, webhook_port
+        self.namespace = NAMESPACE
 
     def tiphys(self, *arguments: str, timeout: float = 600) -> subprocess.CompletedProcess[str]:
         """Run the `tiphys` command against this platform. With `--wait`, it always runs as a separate program."""
@@ -91,14 +94,35 @@ class Platform:
 
     def submit(self, template: str, **parameters: object) -> str:
         """Submit a template and return the run's name without waiting."""
+        return self._start(["submit", template], parameters)
+
+    def trigger(self, template: str, **parameters: object) -> str:
+        """Like `submit`, through the webhook."""
+        with self.webhook_url() as url:
+            return self._start(["trigger", template, f"--url={url}"], parameters)
+
+    def webhook_url(self) -> AbstractContextManager[str]:
+        return nullcontext(f"http://127.0.0.1:{self.webhook_port}")
+
+    def _start(self, command: list[str], parameters: dict[str, object]) -> str:
         options = [word for key, value in parameters.items() for word in ("-p", f"{key.replace('_', '-')}={value}")]
-        result = self.tiphys("submit", template, *options, "-o", "json")
+        result = self.tiphys(*command, *options, "-o", "json")
         try:
             return str(json.loads(result.stdout)["metadata"]["name"])
         except (ValueError, KeyError):
             raise AssertionError(
-                f"tiphys submit {template} printed no Workflow: {result.stdout}\n{result.stderr}"
+                f"tiphys {shlex.join(command)} printed no Workflow: {result.stdout}\n{result.stderr}"
             ) from None
+
+    def next_run(self, template: str, cause: Callable[[], object] = lambda: None) -> str:
+        """Call `cause`, wait for a new run of a template, and return its name."""
+
+        def names() -> set[str]:
+            return {run["metadata"]["name"] for run in self.kube.all("workflows", f"tiphys.dev/template={template}")}
+
+        before = names()
+        cause()
+        return min(eventually(lambda: names() - before, f"a run of {template}", 300, interval=1))
 
     def ended(self, name: str, timeout: float = 300) -> Finished:
         """Wait for a run to finish in any phase, and return it.
@@ -126,7 +150,7 @@ class Platform:
         """Run the command that is printed for an entry of `next`, and return the finished run."""
         [advised] = advice.loads(json.dumps([entry]))
         assert advised.runbook, f"a person must act: {entry}"
-        return self.run_command(advised.command(NAMESPACE))
+        return self.run_command(advised.command(self.namespace))
 
     def run_command(self, command: str) -> Finished:
         """Run a printed `tiphys submit` command, and return the finished run."""
@@ -162,7 +186,12 @@ class Platform:
         """A client for the Tiphys namespace."""
         settings = Configuration()
         config.load_kube_config(config_file=str(self.home / "kubeconfig"), client_configuration=settings)
-        return Kube(Connection(settings), NAMESPACE)
+        return Kube(Connection(settings), self.namespace)
+
+    @functools.cached_property
+    def api(self) -> Cluster:
+        """The client of the `tiphys` command."""
+        return Cluster(Address(self.home / "kubeconfig", None, self.namespace))
 
     def leftovers(self) -> list[int]:
         """Return the IDs of this platform's processes."""

@@ -1,13 +1,18 @@
-"""Keeps CronWorkflows from running during a test."""
+"""Changes the times of CronWorkflows during a test."""
 
 from contextlib import ExitStack, contextmanager
 
 _LEAP_DAY = ["0 0 29 2 *"]
+EVERY_MINUTE = ["* * * * *"]
+
+
+def postponed(kube, *names):
+    """Postpone some schedules, or all of them. Suspending them would make every health check warn."""
+    return rescheduled(kube, _LEAP_DAY, *names)
 
 
 @contextmanager
-def postponed(kube, *names):
-    """Postpone some schedules, or all of them. Suspending them would make every health check warn."""
+def rescheduled(kube, times, *names):
     with ExitStack() as stack:
         for schedule in kube.all("cronworkflows"):
             name = schedule["metadata"]["name"]
@@ -15,5 +20,5 @@ def postponed(kube, *names):
                 stack.callback(
                     kube.patch, "cronworkflows", name, {"spec": {"schedules": schedule["spec"]["schedules"]}}
                 )
-                kube.patch("cronworkflows", name, {"spec": {"schedules": _LEAP_DAY}})
+                kube.patch("cronworkflows", name, {"spec": {"schedules": times}})
         yield

@@ -173,16 +173,19 @@ def guard_joins(runs):
 
 
 def move_in(runs):
-    """Move the application from another server into a new cluster. It writes to whichever side lets it."""
     move = SITUATIONS["migrate-in"](runs.subject, runs.cleanup)
-    new = move.subject
-    host = new.kube.secret(move.parameters["source"])["host"]
+    move_application(runs, move.subject, move.parameters["source"])
+
+
+def move_application(runs, new, source):
+    """Move the application from the server in Secret `source` into a new cluster. It writes to whichever lets it."""
+    host = new.kube.secret(source)["host"]
     password = secrets.token_hex()
     sql(host, *install_statements(password))
     addresses = [(host, SERVER_PORT), (new.kube.service_address(new.name), ROUTER_RW_PORT)]
     runs.application = Application(addresses, addresses, password, seed=runs.seed)
     with runs.application.running(), approving_cut_overs(new):
-        runs.run("migrate-in", {"cluster": new.name, **move.parameters})
+        runs.run("migrate-in", {"cluster": new.name, "source": source})
         runs.run("cut-over", {"cluster": new.name})
         wait_for_writes(runs.application)
     group = new.wait_until_healthy()
@@ -226,10 +229,15 @@ def runbooks_of(cases):
     return {runbook for name in cases for runbook in name.partition(":")[0].split("+")}
 
 
+def other_cases():
+    """Return all cases that are not in `MEASURING`."""
+    remaining = declarations().keys() - WITHOUT_MYSQL - runbooks_of(MEASURING | SPECIAL)
+    return SPECIAL | {runbook: usual(runbook) for runbook in remaining}
+
+
 def share_of(seed):
     """Return the cases of a seed by name. Any `SEEDS_FOR_ALL_CASES` consecutive seeds have all cases."""
-    remaining = declarations().keys() - WITHOUT_MYSQL - runbooks_of(MEASURING | SPECIAL)
-    others = SPECIAL | {runbook: usual(runbook) for runbook in remaining}
+    others = other_cases()
     position = (seed - 1) % SEEDS_FOR_ALL_CASES
     share = {name: others[name] for name in sorted(others)[position::SEEDS_FOR_ALL_CASES]}
     # The slow cases are spread evenly. The last seed has the upgrade, after which the cluster cannot be reused.

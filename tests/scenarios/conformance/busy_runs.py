@@ -63,6 +63,7 @@ class BusyRuns:
         self.seed = seed
         self.cleanup = ExitStack()
         self.application = None
+        self.start = self.platform.submit
 
     @contextmanager
     def beside_application(self, may_leave=(), may_fail=(), opening=None):
@@ -104,7 +105,7 @@ class BusyRuns:
         return {name: value for name, value in usual.items() if name in known}
 
     def _run_once(self, runbook, parameters):
-        name = self.platform.submit(runbook, **parameters)
+        name = self.start(runbook, **parameters)
         began = time.monotonic()
         done = self.platform.ended(name, RUN_SECONDS)
         period = Period(began, time.monotonic())

@@ -63,9 +63,9 @@ RESOURCES = (*CHANGED_FIRST, "configmaps", "services", "statefulsets", "deployme
 class Subject:
     """A cluster that need not exist yet. A state of it is a set of facts for each aspect, such as `data`."""
 
-    def __init__(self, platform, bucket):
+    def __init__(self, platform, bucket, prefix="conform"):
         self.platform, self.kube, self.bucket = platform, platform.kube, bucket
-        self.name = f"conform-{uuid.uuid4().hex[:4]}"
+        self.name = f"{prefix}-{uuid.uuid4().hex[:4]}"
         self.secrets = [f"{self.name}-{account}" for account in ("root", "privsecrets", "router")]
         self.locks_seen = set()
         self.is_reusable = True

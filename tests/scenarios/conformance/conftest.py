@@ -1,6 +1,5 @@
-"""The cluster and the backup key that the tests of a file share."""
+"""The cluster that the tests of a file share."""
 
-import base64
 from contextlib import ExitStack
 
 import pytest
@@ -8,7 +7,6 @@ import pytest
 from tests.help.scenarios.platform_run import older_version
 from tests.help.scenarios.schedules import postponed
 from tests.scenarios.conformance.conformance_cluster import STORAGE_CLASS, Subject
-from tiphys.clients.cluster import Address, Cluster
 from tiphys.clients.s3 import bucket_of
 
 
@@ -21,7 +19,7 @@ def bucket(platform):
     with ExitStack() as stack:
         stack.callback(kube._call, "DELETE", f"/apis/storage.k8s.io/v1/storageclasses/{STORAGE_CLASS}", "delete")
         stack.enter_context(postponed(kube))
-        yield stack.enter_context(bucket_of(Cluster(Address(platform.home / "kubeconfig", None, kube.namespace))))
+        yield stack.enter_context(bucket_of(platform.api))
 
 
 @pytest.fixture(scope="module")
@@ -47,15 +45,3 @@ def subject(request, platform, bucket, reusable):
     is_standard = (resource.server_count, resource.version) == (3, older_version())
     if request.session.testsfailed > failures or not (is_standard and subject.is_reusable):
         reusable.pop().delete()
-
-
-@pytest.fixture(scope="module")
-def backup_key(platform):
-    """Give the runs and this process a key, which physical backups require."""
-    key = base64.b64encode(bytes(range(32))).decode()
-    secret = {"metadata": {"name": "tiphys-backup-key"}, "stringData": {"key": key}}
-    platform.kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", **secret})
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("TIPHYS_BACKUP_KEY", key)
-        yield
-    platform.kube.delete("secrets", "tiphys-backup-key")

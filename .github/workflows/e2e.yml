@@ -1,0 +1,35 @@
+name: End-to-end tests
+
+on:
+  schedule:
+    - cron: "47 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  e2e:
+    strategy:
+      fail-fast: false
+      matrix:
+        # The operator that `make cluster` installs supports MySQL up to 9.1.0.
+        include:
+          - {tier: main, versions: 8.4.3}
+          - {tier: full, versions: 9.1.0}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 350
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: make cluster
+      - run: make e2e KUBECONFIG="$HOME/.kube/config" DRAIN=yes TIER=${{ matrix.tier }} VERSIONS=${{ matrix.versions }}
+      - name: Show the table of results
+        if: ${{ !cancelled() }}
+        run: cat build/e2e/*/results.md >>"$GITHUB_STEP_SUMMARY"
+      - uses: actions/upload-artifact@v4
+        if: ${{ !cancelled() }}
+        with:
+          name: e2e-${{ matrix.tier }}
+          path: build/e2e

@@ -1,0 +1,118 @@
+"""The full tier's tests of the ways in which a run starts: events, approvals and automatic repairs."""
+
+import json
+import shutil
+
+import pytest
+import requests
+
+from steps.clients.kube.workflows import suspended_nodes
+from steps.clients.mysql.connection import query
+from steps.cluster.policy.auto_repair import RUNBOOKS
+from steps.cluster.spec.innodbcluster import GAME_DAY_LABEL
+from steps.orchestration.incidents.targets import INCIDENTS_LABEL
+from tests.help.orchestration.alerts import alert, payload
+from tests.help.scenarios.platform_run import wait_for
+from tests.help.scenarios.shop_writers import connect
+from tests.scenarios.conformance import busy_cases
+from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS
+from tiphys.clients.cluster import path_to
+
+pytestmark = [pytest.mark.variation, pytest.mark.timeout(2400)]
+
+
+def set_metadata(runs, field, key, value):
+    """Set one of the cluster's labels or annotations until the end of the test."""
+    patch = runs.subject.kube.patch_cluster
+    patch(runs.subject.name, {"metadata": {field: {key: value}}})
+    runs.cleanup.callback(patch, runs.subject.name, {"metadata": {field: {key: None}}})
+
+
+def post(platform, route, body):
+    headers = {"Authorization": f"Bearer {platform.tiphys('token').stdout.strip()}"}
+    with platform.webhook_url() as url:
+        requests.post(f"{url}/{route}", json=body, headers=headers, timeout=60)
+
+
+def succeeded(platform, name):
+    done = platform.ended(name, RUN_SECONDS)
+    assert done.phase == "Succeeded", platform.logs(done)
+    return done
+
+
+def wait_for_form(platform, name):
+    wait_for(lambda: suspended_nodes(platform.kube.get("workflows", name)), f"{name} to ask for approval")
+
+
+def answer(platform, name, approve):
+    wait_for_form(platform, name)
+    resumed = platform.tiphys("resume", name, "-p", f"approve={approve}")
+    assert resumed.returncode == 0, resumed.stderr
+    return platform.ended(name, RUN_SECONDS)
+
+
+def test_dead_letter(platform):
+    post(platform, "check-cluster", {"cluster": "Not a name"})
+    letters = wait_for(lambda: json.loads(platform.tiphys("undelivered", "-o", "json").stdout), "a dead letter")
+    assert "Not a name" in str(letters)
+    assert "Not a name" not in str(platform.kube.all("workflows"))
+
+
+def test_notify_test_without_a_destination(platform):
+    done = platform.run("notify-test")
+    assert done.phase == "Failed" and "tiphys-notify" in platform.logs(done)
+
+
+def test_calendar_event(runs, platform):
+    def set_schedule(schedule):
+        patch = {"spec": {"calendar": {"weekly-game-day": {"schedule": schedule}}}}
+        path = path_to("eventsources", platform.namespace, "calendar")
+        platform.api.call("PATCH", path, patch, content_type="application/merge-patch+json")
+
+    set_metadata(runs, "labels", GAME_DAY_LABEL, "on")
+    set_metadata(runs, "annotations", GAME_DAY_LABEL, "drills=switchover")
+    usual = platform.api.get("eventsources", "calendar")["spec"]["calendar"]["weekly-game-day"]["schedule"]
+    try:
+        name = platform.next_run("game-day", lambda: set_schedule("* * * * *"))
+    finally:
+        set_schedule(usual)
+    assert succeeded(platform, name).outputs["drills-passed"] == "1 of 1"
+
+
+def test_approval(runs, platform, subject):
+    set_metadata(runs, "labels", "tiphys.dev/protected", "on")
+    before = busy_cases.primary(subject)
+    assert answer(platform, platform.submit("switch-primary", cluster=subject.name), "NO").phase == "Failed"
+    assert busy_cases.primary(subject) == before
+    assert answer(platform, platform.submit("switch-primary", cluster=subject.name), "YES").phase == "Succeeded"
+    assert busy_cases.primary(subject) != before
+
+
+@pytest.mark.kubernetes
+@pytest.mark.skipif(not shutil.which("argo"), reason="the program argo is not on PATH")
+def test_memoized_resubmit(runs, platform, subject):
+    """The first run is approved, and then fails. Its copy must not inherit that approval."""
+    set_metadata(runs, "labels", "tiphys.dev/protected", "on")
+    first = platform.submit("create-database", cluster=subject.name, database="memoized", secret="memoized")
+    wait_for_form(platform, first)
+    platform.kubectl("create", "secret", "generic", "memoized", "--from-literal=owner=another")
+    assert answer(platform, first, "YES").phase == "Failed"
+    platform.kubectl("delete", "secret", "memoized")
+    second = answer(platform, platform.call("argo", "resubmit", "--memoized", first, "--output=name").strip(), "NO")
+    assert second.phase == "Failed" and "skipped the check of its approval" in str(second.workflow["status"])
+    assert not any(subject.everywhere("SHOW SCHEMAS LIKE 'memoized'"))
+
+
+def test_alert_leads_to_an_automatic_repair(runs, platform, subject):
+    set_metadata(runs, "labels", INCIDENTS_LABEL, "on")
+    set_metadata(runs, "annotations", RUNBOOKS, "repair-cluster")
+    member = subject.wait_until_healthy().secondaries[0]
+
+    def stop_member():
+        with connect(platform, subject.name, member.address) as connection:
+            query(connection, "STOP GROUP_REPLICATION")
+        post(platform, "alertmanager", payload(alert(namespace=platform.namespace, pod=member.pod)))
+
+    repair = succeeded(platform, platform.next_run("auto-repair", stop_member))
+    assert repair.outputs["outcome"] == "healed", platform.logs(repair)
+    subject.wait_until_healthy()
