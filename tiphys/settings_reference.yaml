@@ -184,6 +184,7 @@
     commonLabels: Labels for every object and pod.
     tolerations: Tolerations for every pod.
     nodeSelector: The node selector of every pod.
+    podAnnotations: Annotations for every pod.
     resources: Changes to the [requests and limits](install.md#resources).
     omitRunAsUser: "`true` omits `runAsUser`, `runAsGroup` and `fsGroup`, so that OpenShift can assign them."
     allowEviction: "`true` omits the annotations that keep [autoscalers](install.md#pods) from evicting steps."
