@@ -56,8 +56,13 @@ class _Socket(MySQLTCPSocket):
         """Return the process-wide TLS context instead of creating one for each connection."""
         return tls_context()
 
+    def shutdown(self) -> None:
+        """Always close the socket. The driver leaves it open if the peer has reset the connection."""
+        super().shutdown()
+        self.close_connection()
 
-class _VerifyingSocket(MySQLTCPSocket):
+
+class _VerifyingSocket(_Socket):
     """A socket that verifies the certificate during the TLS handshake, which precedes the login."""
 
     def __init__(self, trust: Trust, is_router: bool, **address: Any) -> None:

@@ -7,6 +7,7 @@ import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, WORKFLOW_ATTRIBUTE, Credentials, connect, query, session
 from tests.help.mysql.group import ROOT
+from tests.help.waiting import eventually
 
 
 def test_login_works_with_the_longest_names_of_a_pod_and_a_workflow(server, monkeypatch):
@@ -29,3 +30,21 @@ def test_every_unknown_account_is_denied_access(server):
         with pytest.raises(mysql.connector.Error, match=f"Access denied for user 'unknown{number}'") as caught:
             connect(server.address, SERVER_PORT, Credentials(f"unknown{number}", "password"))
         assert caught.value.errno == 1045
+
+
+def test_shutdown_closes_a_socket_that_the_server_has_reset(server):
+    connection = connect(server.address, SERVER_PORT, ROOT)
+    own = connection._socket.sock
+    with session(server.address, SERVER_PORT, ROOT) as other:
+        query(other, f"KILL {connection.connection_id}")
+
+    def is_reset():
+        try:
+            socket.socket.send(own, b"more")
+        except ConnectionError:
+            return True
+        return False
+
+    eventually(is_reset)
+    connection.shutdown()
+    assert own.fileno() == -1
