@@ -20,8 +20,6 @@ from tests.help.s3.faults import Proxy, Server, bucket_of
 from tiphys.cli import cli
 from tiphys.runs.backups import number, seconds, size
 
-NOW = datetime.now(UTC)
-
 
 @pytest.fixture(scope="module")
 def s3(kube: Kube, faulty: tuple[Server, Proxy]) -> Server:
@@ -57,7 +55,7 @@ def fill(bucket: Bucket) -> None:
         ("shop-20261001-023000", "shop", 50.1, {}),
         ("bank-20261101-013000", "bank", 20, {}),
     ):
-        begin = NOW - timedelta(days=days)
+        begin = datetime.now(UTC) - timedelta(days=days)
         manifest = Manifest(
             name=name,
             cluster=cluster,
@@ -74,7 +72,7 @@ def fill(bucket: Bucket) -> None:
             **more,  # type: ignore[arg-type]
         )
         bucket.put(f"backups/{name}/tiphys.json", manifest.dump())
-    at = (NOW - timedelta(hours=50)).isoformat()
+    at = (datetime.now(UTC) - timedelta(hours=50)).isoformat()
     verification = {
         "verdict": "PASS",
         "at": at,
@@ -105,7 +103,7 @@ def test_list_shows_age_verification_and_retention_in_80_columns(s3: Server) -> 
     assert lines[1].split() == ["shop-20261121-013000", "24h", "1.2GB", "3.7M", "tiphys", "never", "newest"]
     assert lines[2].split()[4:] == ["tiphys+key", "PASS", "2d", "41s", "newest", "PASS"]
     assert lines[3].startswith("bank-") and lines[3].split()[4:] == ["tiphys", "PASS", "2d", "files", "newest"]
-    assert lines[4].split()[4:] == ["operator", "never", "month", f"{NOW - timedelta(days=50):%Y-%m}"]
+    assert lines[4].split()[4:] == ["operator", "never", "month", f"{datetime.now(UTC) - timedelta(days=50):%Y-%m}"]
     assert lines[5].endswith("not kept")
     assert "shop-20261102-013000: 6 B" in out and "shop-20261103-013000: tiphys.json is not valid JSON" in out
 

@@ -16,8 +16,6 @@ from tiphys.cli import cli
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import Forbidden
 
-NOW = datetime.now(UTC)
-
 
 @pytest.fixture(scope="module")
 def store(faulty):
@@ -63,7 +61,7 @@ def deny(monkeypatch, *endings):
 
 def test_row_shows_each_value_and_reads_few_manifests(team, store, faulty):
     namespace, cluster = team("shop", "orders")
-    stored = Stored(store, cluster, NOW)
+    stored = Stored(store, cluster, datetime.now(UTC))
     for day in range(1, 13):
         stored.backup(24 * day - 19, "PASS" if day == 4 else "")
     stored.archive(24 * 7)
@@ -78,7 +76,7 @@ def test_row_shows_each_value_and_reads_few_manifests(team, store, faulty):
 
 
 def test_namespaces_that_share_a_bucket_and_a_cluster_name_see_only_their_own_backups(team, store):
-    names = {name: Stored(store, team(name)[1], NOW) for name in ("first", "second", "third")}
+    names = {name: Stored(store, team(name)[1], datetime.now(UTC)) for name in ("first", "second", "third")}
     first, second = names["first"].backup(30, "PASS"), names["second"].backup(2)
     found = rows("-A")
     assert [(found[name, "db"]["backup"] or {}).get("name") for name in names] == [first, second, None]
@@ -87,8 +85,8 @@ def test_namespaces_that_share_a_bucket_and_a_cluster_name_see_only_their_own_ba
 
 def test_backups_with_and_without_the_prefix_are_found(team, store):
     _, cluster = team("moved", "stock", prefix="moved")
-    older = Stored(store, cluster, NOW).backup(50, "PASS")
-    newer = Stored(Bucket(store.client, store.name, prefix="moved/"), cluster, NOW).backup(4)
+    older = Stored(store, cluster, datetime.now(UTC)).backup(50, "PASS")
+    newer = Stored(Bucket(store.client, store.name, prefix="moved/"), cluster, datetime.now(UTC)).backup(4)
     row = rows("-n", "moved")["moved", "stock"]
     assert (row["backup"]["name"], row["verification"]["backup"]) == (newer, older)
 
@@ -99,7 +97,9 @@ def test_namespaces_share_a_client_only_if_their_settings_differ_only_in_the_pre
     names = {}
     for name in ("left", "right"):
         _, cluster = team(name, prefix=name, S3_BUCKET="prefixes")
-        names[name] = Stored(Bucket(store.client, "prefixes", prefix=f"{name}/"), cluster, NOW).backup(len(name))
+        names[name] = Stored(Bucket(store.client, "prefixes", prefix=f"{name}/"), cluster, datetime.now(UTC)).backup(
+            len(name)
+        )
     team("wrong-key", prefix="left", S3_BUCKET="prefixes", AWS_SECRET_ACCESS_KEY="expired")
     faulty[1].meet()
     found = rows("-A")
@@ -109,7 +109,7 @@ def test_namespaces_share_a_client_only_if_their_settings_differ_only_in_the_pre
 
 
 def test_backup_that_failed_verification_is_neither_last_nor_recoverable(team, store):
-    stored = Stored(store, team("failed", "bad")[1], NOW)
+    stored = Stored(store, team("failed", "bad")[1], datetime.now(UTC))
     stored.backup(60, "FAIL")
     good = stored.backup(30)
     stored.backup(5, "FAIL")
@@ -120,7 +120,7 @@ def test_backup_that_failed_verification_is_neither_last_nor_recoverable(team, s
 
 
 def test_recoverable_period_begins_after_the_last_gap(team, store):
-    stored = Stored(store, team("gap", "holes")[1], NOW)
+    stored = Stored(store, team("gap", "holes")[1], datetime.now(UTC))
     for hours in (90, 60, 30, 5):
         stored.backup(hours)
     stored.archive(
@@ -132,7 +132,7 @@ def test_recoverable_period_begins_after_the_last_gap(team, store):
 
 def test_history_supplies_a_drill_that_is_newer_than_the_remaining_runs(team, store):
     namespace, cluster = team("drilled", "games")
-    stored = Stored(store, cluster, NOW)
+    stored = Stored(store, cluster, datetime.now(UTC))
     namespace.create(
         "workflows", finished_run("failover-drill", {"verdict": "FAIL"}, cluster="games", at=stored.time(500))
     )
@@ -144,7 +144,7 @@ def test_history_supplies_a_drill_that_is_newer_than_the_remaining_runs(team, st
 @pytest.mark.variation
 def test_declared_cluster_in_a_namespace_without_clusters_is_missing_and_shows_its_backup(kube, store, faulty):
     declare(add_namespace(kube, "gone", faulty[0].environment()), lost="labels: {backups: on}")
-    name = Stored(store, {"metadata": {"name": "lost", "namespace": "gone"}}, NOW).backup(9)
+    name = Stored(store, {"metadata": {"name": "lost", "namespace": "gone"}}, datetime.now(UTC)).backup(9)
     row = rows("-A")["gone", "lost"]
     assert (row["health"]["status"], row["backup"]["name"]) == ("missing", name)
 
@@ -159,7 +159,7 @@ def test_unreadable_bucket_makes_a_healthy_cluster_unknown(team):
 
 
 def test_damaged_only_manifest_is_unknown_instead_of_none(team, store):
-    name = Stored(store, team("damaged", "torn")[1], NOW).backup(3)
+    name = Stored(store, team("damaged", "torn")[1], datetime.now(UTC)).backup(3)
     store.put(f"backups/{name}/tiphys.json", b"{")
     row = rows("-n", "damaged")["damaged", "torn"]
     assert row["backup"] == "unknown" and name in row["notes"][0]
