@@ -35,6 +35,7 @@ class Recorder:
         self.seconds[name] += report.duration
         if report.failed:
             self.outcomes[name] = "**failed**"
+            print(f"\n{report.longreprtext[-3000:]}")  # pytest would show it only at the end of the run.
         elif report.skipped:
             self.outcomes[name] = f"skipped: {report.longrepr[2].removeprefix('Skipped: ')}"
         elif report.when == "call":

@@ -12,7 +12,7 @@ from mysql.connector import InterfaceError, errorcode
 from mysql.connector.network import MySQLTCPSocket
 
 from steps.clients.kube.pods import is_ready, is_terminating, name_of
-from tiphys.clients.port_forward import _relay
+from tiphys.clients.port_forward import LOOPBACK, _relay
 from tiphys.errors import ToolError
 
 CACHE_SECONDS = 1
@@ -46,7 +46,10 @@ class Routes:
 
     def connect(self, address, port):
         websocket = self._api.open_port_forward(*self.find(address, port))
-        near, far = socket.socketpair()
+        with socket.create_server((LOOPBACK, 0)) as listener:  # The driver sets options that only TCP has.
+            near = socket.create_connection(listener.getsockname())
+            far, _ = listener.accept()
+        far.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         threading.Thread(target=_relay, args=(far, websocket), daemon=True).start()
         return near
 

@@ -104,15 +104,20 @@ def test_memoized_resubmit(runs, platform, subject):
 
 
 def test_alert_leads_to_an_automatic_repair(runs, platform, subject):
+    """A change of the primary outside Tiphys stops the scheduled events. The operator does not repair that."""
     set_metadata(runs, "labels", INCIDENTS_LABEL, "on")
     set_metadata(runs, "annotations", RUNBOOKS, "repair-cluster")
     member = subject.wait_until_healthy().secondaries[0]
+    subject.shop.commit(f"CREATE EVENT {subject.shop.schema}.daily ON SCHEDULE EVERY 1 DAY DO DO 1")
 
-    def stop_member():
+    def switch_by_hand():
         with connect(platform, subject.name, member.address) as connection:
-            query(connection, "STOP GROUP_REPLICATION")
+            query(connection, "SELECT group_replication_set_as_primary(@@server_uuid)")
         post(platform, "alertmanager", payload(alert(namespace=platform.namespace, pod=member.pod)))
 
-    repair = succeeded(platform, platform.next_run("auto-repair", stop_member))
+    repair = succeeded(platform, platform.next_run("auto-repair", switch_by_hand))
     assert repair.outputs["outcome"] == "healed", platform.logs(repair)
-    subject.wait_until_healthy()
+    with connect(platform, subject.name) as connection:
+        assert query(connection, "SELECT status FROM information_schema.events WHERE event_name = 'daily'") == [
+            ("ENABLED",)
+        ]
