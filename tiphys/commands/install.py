@@ -390,7 +390,6 @@ def _wait(
         ToolError: Some objects are not ready within `seconds`.
     """
     from steps.clients.s3.gateway import NAME
-    from steps.core.report.text import join_names
     from tiphys.install import ready, volume_owner
 
     started_at, denied = time.monotonic(), None
@@ -401,7 +400,7 @@ def _wait(
             _print_waiting(waiting)
         elif kinds := sorted({name.partition("/")[0] for name in waiting} - shown):
             # The reasons would mislead, because a Sensor's pod fails until the bus is ready.
-            click.echo(f"Waiting for the pods of each {join_names(kinds)}.")
+            click.echo(f"Waiting for the pods of {', '.join(kinds)}.")
             shown.update(kinds)
         if f"Deployment/{NAME}" in waiting and not denied and (denied := volume_owner.find_denied_gateway(kube)):
             volume_owner.change_owner(kube, denied)

@@ -83,7 +83,7 @@ def _lacking_settings(own: Mapping[str, str], theirs: Sequence[_Configuration]) 
 
 
 def _persist(server: Connection, pod: str, name: str, value: str | Decimal, *, at_once: bool) -> None:
-    """Persist a variable. MySQL's errors tell whether it is a number, and whether it is read only at startup."""
+    """Persist a variable. MySQL's errors show whether it is a number, and whether it is read only at startup."""
     import mysql.connector
 
     variable = ".".join(map(quoted, name.split(".")))

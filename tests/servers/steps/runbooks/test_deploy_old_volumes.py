@@ -189,7 +189,7 @@ def test_scale_cluster_adopts_a_server_added_on_an_old_volume(monkeypatch: pytes
     found = {"metadata": {"name": "demo", "creationTimestamp": "2026-02-01T00:00:00Z"}, "spec": {"instances": 1}}
     kube = SimpleNamespace(namespace="x", patch_cluster=lambda *_: None, all=lambda _: claims, cluster=lambda _: found)
     kube.annotate = kube.patch_cluster
-    group = SimpleNamespace(primary=None, member_in_pod=lambda _: None, summary=lambda: "1/1 ONLINE")
+    group = SimpleNamespace(primary=None, members=[], member_in_pod=lambda _: None, summary=lambda: "1/1 ONLINE")
     alone = SimpleNamespace(topology=group, servers=[], cluster=Cluster({"spec": {"instances": 2}}))
     waited = []
     monkeypatch.setattr(scale, "wait_until", lambda *given, **_: waited.append(given[3](alone)) or alone)

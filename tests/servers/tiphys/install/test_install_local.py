@@ -297,4 +297,4 @@ def test_terminal_shows_objects_only_with_verbose(kube: Kube, monkeypatch: pytes
     assert " objects: " in brief and "WorkflowTemplate/" not in brief
     assert "created   NetworkPolicy/tiphys-steps" in install("--verbose", "--overlay", "production")
     late = run("install", "--skip-checks", "--timeout", "0", code=1).output
-    assert "Waiting for the pods of each EventBus, EventSource and Sensor." in late and "waiting   EventBus/" in late
+    assert "Waiting for the pods of EventBus, EventSource, Sensor." in late and "waiting   EventBus/" in late
