@@ -42,7 +42,7 @@ def inherit_configuration(topology: Topology, pod: str, credentials: Credentials
     """Copy what all other ONLINE members agree on. What MySQL refuses is logged, and check-cluster reports it."""
     new = topology.member_in_pod(pod)
     others = [each for each in topology.members if each.state == "ONLINE" and each.address and each.pod != pod]
-    if new is None or not others:
+    if new is None or new.state != "ONLINE" or not others:
         return
     own = _read(new, credentials)
     theirs = [_read(each, credentials) for each in others]

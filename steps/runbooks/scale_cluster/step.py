@@ -152,7 +152,8 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
     def apply(self, found: _Found) -> None:
         actions = found.scaling.actions
         try:
-            if self.interrupted:  # The earlier attempt may have ended just after it had added a server.
+            may_have_grown = (self.options.servers or 0) >= self.resource.server_count
+            if self.interrupted and may_have_grown:  # The earlier attempt may have ended just after a server joined.
                 newest = pod_name(self.cluster, self.resource.server_count - 1)
                 inherit_configuration(self.snapshot.topology, newest, self.credentials)
             for number, action in enumerate(actions, start=1):
