@@ -20,7 +20,8 @@ def test_deploy(runs, subject, version):
     assert len(group.members) == int(subject.deployment.outputs["members-online"]) == 3
     assert all(member.version.startswith(version) for member in group.members)
     checked = runs.platform.succeeds("check-cluster", cluster=subject.name)
-    assert checked.outputs["unknown"] == "0", runs.platform.logs(checked)
+    # Without node permissions, the check of cordoned nodes cannot run.
+    assert checked.outputs["unknown"] == ("0" if subject.options.may_drain else "1"), runs.platform.logs(checked)
 
 
 def test_create_database(runs, subject):
