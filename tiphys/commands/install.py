@@ -406,7 +406,8 @@ def _wait(
             volume_owner.change_owner(kube, denied)
             click.echo(f"changed   the owner of the volume {NAME}, which ignores fsGroup")
     if waiting:
-        _print_waiting({} if lists_objects else waiting)
+        if not lists_objects:
+            _print_waiting(waiting)
         raise ToolError(
             f"not ready after {seconds:.0f} s: {', '.join(waiting)}. All objects were applied. To find the cause, "
             f"run `tiphys doctor -n {kube.namespace}` and `kubectl -n {kube.namespace} get pods`"
@@ -415,7 +416,8 @@ def _wait(
         click.echo(f"warning: step pods failed during the install: {', '.join(failed)}", err=True)
         click.echo(f"To find the cause: tiphys runs -n {kube.namespace}", err=True)
     elif names := ready.describe(objects):
-        click.echo(f"Ready after {time.monotonic() - started_at:.0f} s{f': {names}' if lists_objects else ''}.")
+        listed = f": {names}" if lists_objects else ""
+        click.echo(f"Ready after {time.monotonic() - started_at:.0f} s{listed}.")
 
 
 def _print_waiting(reasons: dict[str, str]) -> None:

@@ -7,10 +7,10 @@ from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 
 from steps.backups.dump_format.metadata import RestorePlan
+from steps.clients.mysql._schemas import READ_ONLY_SCHEMAS
 from steps.clients.mysql.connection import Connection, query, quoted
 
 _IN_DUMP = re.compile(r"^CREATE DATABASE .* /\* READ ONLY = 1 \*/;$", re.MULTILINE)
-_ON_SERVER = "SELECT schema_name FROM information_schema.schemata_extensions WHERE options LIKE '%READ ONLY=1%'"
 
 
 def read_only_in_dump(plan: RestorePlan) -> list[str]:
@@ -19,7 +19,7 @@ def read_only_in_dump(plan: RestorePlan) -> list[str]:
 
 
 def read_only_on_server(connection: Connection, schemas: Collection[str]) -> list[str]:
-    return [name for (name,) in query(connection, _ON_SERVER) if name in schemas]
+    return [name for (name,) in query(connection, READ_ONLY_SCHEMAS) if name in schemas]
 
 
 def set_read_only(connection: Connection, schemas: Iterable[str], *, is_on: bool) -> None:

@@ -78,7 +78,8 @@ def _limits(pod: Object, folder: str) -> list[int]:
     limits = [
         ((each.get("resources") or {}).get("limits") or {}).get("ephemeral-storage") for each in spec["containers"]
     ]
-    volumes = [each for each in spec.get("volumes") or [] if each["name"] == _volume_of(spec, folder)]
+    mounted = _volume_of(spec, folder)
+    volumes = [each for each in spec.get("volumes") or [] if each["name"] == mounted]
     directories = [each["emptyDir"] or {} for each in volumes if "emptyDir" in each]
     # A directory in memory counts against the container's memory limit.
     limits += ["0" if each.get("medium") else each.get("sizeLimit") for each in directories]

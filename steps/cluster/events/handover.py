@@ -12,6 +12,7 @@ from concurrent.futures import wait
 from contextlib import contextmanager, nullcontext, suppress
 
 from steps.clients.kube.retry import retry_temporary
+from steps.clients.mysql._schemas import READ_ONLY_SCHEMAS
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, refuses_statement, session
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.events.status import Event, GroupEvents, read_group_events, set_status
@@ -26,7 +27,6 @@ from steps.core.submission import submit
 from steps.core.threads import start_daemon
 
 _ANNOTATION = "tiphys.dev/enabled-events"
-_READ_ONLY_SCHEMAS = "SELECT schema_name FROM information_schema.schemata_extensions WHERE options LIKE '%READ ONLY=1%'"
 _PRIMARY_SECONDS = 60.0
 _WATCH_SECONDS = 1.0
 _WATCH_END_SECONDS = 10.0
@@ -114,7 +114,7 @@ def enable_events(kube: Kube, name: str, *, only_recorded: bool = True) -> list[
 def _in_writable_schemas(found: GroupEvents, events: Sequence[Event], credentials: Credentials) -> list[Event]:
     """Leave out the events that MySQL would refuse to enable with error 3989, and warn about them."""
     with session(found.primary.address, SERVER_PORT, credentials, what=found.primary.pod) as connection:
-        read_only = {schema for (schema,) in query(connection, _READ_ONLY_SCHEMAS)}
+        read_only = {schema for (schema,) in query(connection, READ_ONLY_SCHEMAS)}
     if stopped := [event for event in events if event.schema in read_only]:
         cure = "Make it writable, then run repair-cluster."
         log(
