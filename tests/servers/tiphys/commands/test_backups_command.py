@@ -55,7 +55,8 @@ def fill(bucket: Bucket) -> None:
         ("shop-20261001-023000", "shop", 50.1, {}),
         ("bank-20261101-013000", "bank", 20, {}),
     ):
-        begin = datetime.now(UTC) - timedelta(days=days)
+        # Ages are counted from the S3 server's Date header, which can be a second behind.
+        begin = datetime.now(UTC) - timedelta(days=days, minutes=1)
         manifest = Manifest(
             name=name,
             cluster=cluster,
