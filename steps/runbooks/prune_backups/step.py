@@ -17,18 +17,20 @@ from typing import Any
 
 import click
 
+from steps.backups._pruning.binlogs import PrunedHistory, prune_binlogs
+from steps.backups._pruning.candidates import candidates_of, cluster_of
+from steps.backups._pruning.ownership import Ownership
+from steps.backups._pruning.record import UNKNOWN, record_key
+from steps.backups._pruning.removal import PrunePlan, apply, finish_removals
 from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
-from steps.backups.catalog.bases import dependents_of
 from steps.backups.catalog.leases import REMOVING, active_leases
 from steps.backups.catalog.listing import (
-    BACKUP_NAME,
     OPERATOR_REQUESTS,
     VERIFICATIONS,
-    Backup,
     Catalog,
     read_catalog,
 )
-from steps.backups.catalog.retention import Candidate, RetentionRules, RuleSource, decide
+from steps.backups.catalog.retention import RetentionRules, RuleSource, decide
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import list_objects, list_uploads
@@ -40,10 +42,6 @@ from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.parameters import Text
 from steps.core.report.text import join_names
-from steps.runbooks.prune_backups.binlogs import PrunedHistory, prune_binlogs
-from steps.runbooks.prune_backups.ownership import Ownership
-from steps.runbooks.prune_backups.record import UNKNOWN, record_key
-from steps.runbooks.prune_backups.removal import PrunePlan, apply, finish_removals
 
 ANNOTATION = "tiphys.dev/prune-backups"
 """InnoDBCluster annotation that holds the cluster's retention rules, such as ``keep-daily=14 keep-monthly=12``."""
@@ -124,7 +122,7 @@ def prune_backups(options: PruneBackupsOptions) -> PruneBackupsOutputs:
     requested = {name: value for name, value in asdict(options).items() if name.startswith(("keep_", "max_"))}
     rules = read_rules(declared if resource or _annotation_of(declared) else None, requested)
     with closing(Bucket.from_environment(connections=32)) as bucket:
-        removal_pending = any(_cluster_of(marker.split("/")[1]) == cluster for marker in bucket.keys(f"{REMOVING}/"))
+        removal_pending = any(cluster_of(marker.split("/")[1]) == cluster for marker in bucket.keys(f"{REMOVING}/"))
         finish_removals(bucket, cluster, namespace, dry_run)
         catalog = read_catalog(bucket)
         ownership = ownership_of(bucket, catalog, cluster, namespace, rules, owners)
@@ -212,7 +210,7 @@ def make_plan(  # noqa: C901
     ownership = ownership or ownership_of(bucket, catalog, cluster, namespace, rules)
     plan = plan_backups(ownership, rules, active)
     for backup in catalog.unfinished:
-        if _cluster_of(backup.name) != cluster or backup.namespace not in ("", namespace):
+        if cluster_of(backup.name) != cluster or backup.namespace not in ("", namespace):
             continue
         if not backup.ours:
             plan.notes.append(f"{backup.name}: not removed, because another program created this dump")
@@ -227,15 +225,13 @@ def make_plan(  # noqa: C901
         else:
             plan.leftovers.append(backup)
     for name, reason in catalog.unreadable.items():
-        if _cluster_of(name) == cluster:
+        if cluster_of(name) == cluster:
             plan.notes.append(f"{name}: not removed, because it cannot be read: {reason}")
     namespaces = {backup.name: backup.namespace for backup in catalog.backups}
     unfinished = {backup.name for backup in catalog.unfinished}
 
     def is_own(name: str) -> bool:
-        return _cluster_of(name) == cluster and (
-            name in plan.sizes if name in namespaces else ownership.owns("", False)
-        )
+        return cluster_of(name) == cluster and (name in plan.sizes if name in namespaces else ownership.owns("", False))
 
     plan.uploads.extend(
         upload
@@ -254,7 +250,7 @@ def make_plan(  # noqa: C901
             # Also list the backup folders, because the catalog omits a backup if S3 denies access to its manifest.
             existing.update(older.folders(f"{FOLDER}/"))
             plan.unprefixed_objects.extend(_old_records(older, ownership, cluster, existing, at))
-    plan.objects.extend(key for key in expired if _cluster_of(key.split("/")[1]) == cluster)
+    plan.objects.extend(key for key in expired if cluster_of(key.split("/")[1]) == cluster)
     return plan
 
 
@@ -272,42 +268,10 @@ def check_known(plan: PrunePlan, catalog: Catalog, cluster: str, namespace: str)
     )
 
 
-def candidates_of(catalog: Catalog, backups: Sequence[Backup], leases: Mapping[str, Sequence[str]]) -> list[Candidate]:
-    """Describe those of a catalog's backups to which the retention rules apply."""
-    names = {backup.name for backup in backups}
-
-    def other_dependents(backup: Backup) -> tuple[str, ...]:
-        return tuple(name for name in dependents_of(catalog, backup) if name not in names) if backup.is_base else ()
-
-    return [
-        Candidate(
-            backup.name,
-            backup.begin,
-            backup.verdict,
-            backup.name in leases,
-            backup.selection,
-            backup.verification_unreadable,
-            backup.physical,
-            backup.diverged,
-            backup.pod,
-            is_base=backup.is_base,
-            base=backup.base.name if backup.base else "",
-            needed_by=other_dependents(backup),
-        )
-        for backup in backups
-    ]
-
-
-def _cluster_of(name: str) -> str:
-    """Extract the cluster name from a backup name. Return an empty string if it is not a Tiphys backup name."""
-    found = BACKUP_NAME.fullmatch(name)
-    return found["cluster"] if found else ""
-
-
 def _old_records(layer: Bucket, ownership: Ownership, cluster: str, existing: set[str], at: datetime) -> Iterable[str]:
     for record in list_objects(layer, f"{VERIFICATIONS}/{cluster}-"):
         name = record.key.split("/")[1]
-        is_old = _cluster_of(name) == cluster and name not in existing and at - record.modified > RECORDS_KEPT
+        is_old = cluster_of(name) == cluster and name not in existing and at - record.modified > RECORDS_KEPT
         if is_old and ownership.owns_record(layer, record.key, record.modified):
             yield record.key
 

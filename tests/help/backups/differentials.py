@@ -6,13 +6,13 @@ import subprocess
 import sys
 from contextlib import suppress
 
+from steps.backups._pruning.removal import apply, finish_removals
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.catalog.retention import RetentionRules
 from steps.backups.physical.donor import serve
 from steps.backups.physical.protocol import Stage
 from steps.clients.s3.inventory import delete_objects
 from steps.runbooks.backup.release import release
-from steps.runbooks.prune_backups.removal import apply, finish_removals
 from steps.runbooks.prune_backups.step import make_plan
 from tests.help import PROJECT
 from tests.help.backups.physical import COPY, DONOR, clone_from, clone_server, contents, fill, opened, sql, take

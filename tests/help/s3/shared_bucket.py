@@ -5,13 +5,13 @@ from datetime import UTC, datetime, timedelta
 
 from botocore.exceptions import ClientError
 
+from steps.backups._pruning.binlogs import prune_binlogs
+from steps.backups._pruning.ownership import Ownership
+from steps.backups._pruning.removal import apply, finish_removals
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.catalog.manifest import File, Manifest
 from steps.backups.catalog.retention import RetentionRules
 from steps.clients.s3.bucket import Bucket
-from steps.runbooks.prune_backups.binlogs import prune_binlogs
-from steps.runbooks.prune_backups.ownership import Ownership
-from steps.runbooks.prune_backups.removal import apply, finish_removals
 from steps.runbooks.prune_backups.step import make_plan
 
 NOW = datetime.now(UTC)

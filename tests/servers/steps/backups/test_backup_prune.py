@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from steps.backups._pruning.removal import PrunePlan, apply, finish_removals, remove
 from steps.backups.catalog.leases import active_leases, read_lease
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.manifest import File, Manifest
@@ -21,7 +22,6 @@ from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_uploads, server_time
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.runbooks.prune_backups import step as prune
-from steps.runbooks.prune_backups.removal import PrunePlan, apply, finish_removals, remove
 from steps.runbooks.prune_backups.step import check_known, make_plan, read_rules
 from tests.help.backups.server import clear_bucket
 from tests.help.killing import Killed

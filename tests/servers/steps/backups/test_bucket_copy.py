@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from steps.backups._pruning.binlogs import prune_binlogs
 from steps.backups.binlogs.archive.bundles import bundle_key, write_bundle
 from steps.backups.binlogs.archive.documents import DamagedArchive, iso
 from steps.backups.binlogs.archive.layout import Archive, archives_of
@@ -17,7 +18,6 @@ from steps.backups.recovery import target as recovery_target
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.core.errors import StepError
-from steps.runbooks.prune_backups.binlogs import prune_binlogs
 from steps.runbooks.restore import find_backup as find_step
 from steps.runbooks.restore import request
 from tests.help.backups.bucket_copy import advised_parameters, advised_plan, plan_restore

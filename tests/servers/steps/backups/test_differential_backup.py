@@ -6,6 +6,7 @@ from contextlib import suppress
 
 import pytest
 
+from steps.backups._pruning.removal import apply
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.retention import RetentionRules
@@ -24,7 +25,6 @@ from steps.clients.s3.retry import StorageFull
 from steps.cluster.resource import Cluster
 from steps.core.errors import StepError
 from steps.runbooks.backup import base_choice
-from steps.runbooks.prune_backups.removal import apply
 from steps.runbooks.prune_backups.step import make_plan
 from steps.runbooks.verify_backup.handover import save_record
 from steps.runbooks.verify_backup.objects import verify_objects

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from steps.backups._pruning.record import PruneRecord, record_key
 from steps.backups.binlogs.replay.plan import RecoveryTarget
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.origin import origin_fields
@@ -19,7 +20,6 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.resource import Cluster
 from steps.core.errors import BadParameters, Refused
-from steps.runbooks.prune_backups.record import PruneRecord, record_key
 from steps.runbooks.prune_backups.step import ANNOTATION, prune_backups
 from tests.help.cluster.installation import US, in_our_pod
 from tests.help.s3.faults import bucket_of

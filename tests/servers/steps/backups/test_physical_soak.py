@@ -15,6 +15,7 @@ from itertools import count
 
 import pytest
 
+from steps.backups._pruning.removal import apply
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.catalog.retention import RetentionRules
 from steps.backups.physical import playback, recorder
@@ -26,7 +27,6 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3 import retry
 from steps.core.errors import Temporary
 from steps.runbooks.backup.release import release
-from steps.runbooks.prune_backups.removal import apply
 from steps.runbooks.prune_backups.step import make_plan
 from tests.help import PROJECT
 from tests.help.backups.physical import (

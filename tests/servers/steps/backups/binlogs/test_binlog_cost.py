@@ -13,6 +13,8 @@ from urllib.parse import unquote
 import pytest
 import zstandard
 
+from steps.backups._pruning.binlogs import prune_binlogs
+from steps.backups._pruning.removal import apply
 from steps.backups.binlogs.archive.bundles import BUNDLED_BYTES, bundle_key, read_bundle
 from steps.backups.binlogs.archive.documents import DamagedArchive, encode
 from steps.backups.binlogs.archive.layout import Archive, archives_of, is_piece_key, piece_number
@@ -28,8 +30,6 @@ from steps.clients.s3.parallel import WINDOW
 from steps.core.errors import StepError
 from steps.runbooks.archive_binlogs import bundler
 from steps.runbooks.archive_binlogs.bundler import Bundler, bundling
-from steps.runbooks.prune_backups.binlogs import prune_binlogs
-from steps.runbooks.prune_backups.removal import apply
 from steps.runbooks.prune_backups.step import make_plan
 from tests.help.s3.faults import ALWAYS, Fault, bucket_of
 from tests.help.s3.pieces import GeneratedArchive

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from steps.backups._pruning.binlogs import prune_binlogs
 from steps.backups.binlogs.archive.documents import History, Piece
 from steps.backups.binlogs.archive.layout import Archive, archives_of
 from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
@@ -22,7 +23,6 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import delete_objects, list_uploads
 from steps.cluster import client
-from steps.runbooks.prune_backups.binlogs import prune_binlogs
 from steps.runbooks.prune_backups.step import prune_backups
 from tests.help.backups.binlogs import Archived, sql
 from tests.help.backups.server import lone_server, test_address, versity_bucket

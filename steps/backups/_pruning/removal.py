@@ -14,6 +14,7 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass, field
 
+from steps.backups._pruning.ownership import Ownership
 from steps.backups.catalog.bases import dependents_of
 from steps.backups.catalog.json_head import head_of
 from steps.backups.catalog.leases import REMOVING, active_leases
@@ -27,7 +28,6 @@ from steps.clients.s3.inventory import OpenUpload, abort_upload, delete_objects,
 from steps.clients.s3.retry import ObjectUnreadable, StorageFull
 from steps.core.log import log
 from steps.core.timestamps import require_time
-from steps.runbooks.prune_backups.ownership import Ownership
 
 
 @dataclass(frozen=True)

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import cached_property
 
+from steps.backups._pruning.record import UNKNOWN, PruneRecord, read_records
 from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
 from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.archive.installations import history_name_of
@@ -20,7 +21,6 @@ from steps.backups.dump_format.layout import InvalidDump, loads
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.inventory import list_objects
 from steps.clients.s3.retry import ObjectUnreadable
-from steps.runbooks.prune_backups.record import UNKNOWN, PruneRecord, read_records
 
 LOST_AFTER = timedelta(days=45)
 """Another installation is lost if it writes nothing for this long while ours does. A monthly schedule is shorter."""

@@ -20,6 +20,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 
+from steps.backups._pruning.ownership import Ownership
+from steps.backups._pruning.pieces import PieceSearch, objects_of_history, objects_of_pieces
 from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive
 from steps.backups.binlogs.archive.layout import HISTORY, START, STATUS, Archive, read_archive
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
@@ -31,8 +33,6 @@ from steps.clients.s3.folders import FOLDER as BACKUPS_FOLDER
 from steps.clients.s3.inventory import StoredObject, abort_upload, delete_objects, list_objects, list_uploads
 from steps.clients.s3.retry import ObjectUnreadable, StorageFull
 from steps.core.log import Progress, log, progress
-from steps.runbooks.prune_backups.ownership import Ownership
-from steps.runbooks.prune_backups.pieces import PieceSearch, objects_of_history, objects_of_pieces
 
 GRACE = timedelta(days=1)
 """Safety margin for decisions about which archived binlogs to prune.

@@ -1,0 +1,39 @@
+"""Describes a cluster's backups for the retention rules."""
+
+from collections.abc import Mapping, Sequence
+
+from steps.backups.catalog.bases import dependents_of
+from steps.backups.catalog.listing import BACKUP_NAME, Backup, Catalog
+from steps.backups.catalog.retention import Candidate
+
+
+def candidates_of(catalog: Catalog, backups: Sequence[Backup], leases: Mapping[str, Sequence[str]]) -> list[Candidate]:
+    """Describe those of a catalog's backups to which the retention rules apply."""
+    names = {backup.name for backup in backups}
+
+    def other_dependents(backup: Backup) -> tuple[str, ...]:
+        return tuple(name for name in dependents_of(catalog, backup) if name not in names) if backup.is_base else ()
+
+    return [
+        Candidate(
+            backup.name,
+            backup.begin,
+            backup.verdict,
+            backup.name in leases,
+            backup.selection,
+            backup.verification_unreadable,
+            backup.physical,
+            backup.diverged,
+            backup.pod,
+            is_base=backup.is_base,
+            base=backup.base.name if backup.base else "",
+            needed_by=other_dependents(backup),
+        )
+        for backup in backups
+    ]
+
+
+def cluster_of(name: str) -> str:
+    """Extract the cluster name from a backup name. Return an empty string if it is not a Tiphys backup name."""
+    found = BACKUP_NAME.fullmatch(name)
+    return found["cluster"] if found else ""
