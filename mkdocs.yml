@@ -67,6 +67,7 @@ nav:
       - binlogs.md
       - verify.md
       - prune.md
+      - mirror.md
   - Recover:
       - which-recovery.md
       - wrong-rows.md

@@ -47,6 +47,7 @@
     tiphys.dev/verify-backup: The parameters of the weekly [verification](verify.md).
     tiphys.dev/prune-backups: The [retention rules](prune.md), such as `keep-daily=14 keep-monthly=12`.
     tiphys.dev/archive-binlogs: The parameters of the [binlog archiver](binlogs.md), such as `max-lag-seconds=60`.
+    tiphys.dev/mirror-backups: The parameters of a [mirror](mirror.md) that follows continuously, such as `to-bucket=offsite`.
     tiphys.dev/game-day: The parameters of the weekly [game day](game-day.md#every-week).
     tiphys.dev/compare-members: The parameters of the weekly [comparison](compare-members.md#every-week).
     tiphys.dev/app-url: The default URL for measuring [application downtime](reports.md#application-downtime).

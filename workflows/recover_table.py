@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
+from steps.backups._mirror import location
 from steps.runbooks.recover_table.cleanup import recover_remove
 from steps.runbooks.recover_table.step import recover_preflight, recover_table
 from workflows.building.approval import approval_of, call_preflight
@@ -28,7 +29,7 @@ def build() -> WorkflowTemplate:
         title="Recover tables",
         summary="Brings tables back as of a point in time.",
         description=DESCRIPTION,
-        parameters=workflow_parameters([recover_preflight]),
+        parameters=sorted(workflow_parameters([recover_preflight]), key=lambda each: each.name in location.PARAMETERS),
         entrypoint="recover",
         on_exit="afterwards",
     ) as template:

@@ -39,7 +39,7 @@ FIRST = (
     *("cluster", "backup", "from-cluster", "create", "schemas", "tables", "replace"),
     *("invisible-key", "accept-missing", "parallel"),
 )
-LAST = ("abandon", "dry-run")
+LAST = ("abandon", "dry-run", "from-bucket", "from-namespace")
 CREATE = "{{workflow.parameters.create}} == true"
 EXISTING = "{{workflow.parameters.create}} != true"
 PROCEEDS = "{{steps.find-backup.outputs.parameters.goes-on}} == true"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from hera.workflows import Artifact, Parameter, Step, Steps, WorkflowTemplate
 from hera.workflows.models import EnvVar
 
+from steps.backups._mirror import location
 from steps.backups.scratch.cluster import verify_remove, verify_scratch
 from steps.backups.scratch.records import ORDER
 from steps.runbooks.verify_backup.checks import verify_checks
@@ -42,7 +43,7 @@ def build() -> WorkflowTemplate:
         title="Verify a backup",
         summary="Proves that a backup can be restored.",
         description=DESCRIPTION,
-        parameters=workflow_parameters([verify_prepare]),
+        parameters=sorted(workflow_parameters([verify_prepare]), key=lambda each: each.name in location.PARAMETERS),
         on_exit="afterwards",
     ) as template:
         prepare = container(verify_prepare, timeout="10m", s3=True, backup_key=True)

@@ -52,6 +52,7 @@ resources:
   - workflows/incident-report.yaml
   - workflows/load-sample-data.yaml
   - workflows/migrate-in.yaml
+  - workflows/mirror-backups.yaml
   - workflows/nightly-backup.yaml
   - workflows/node-drain-drill.yaml
   - workflows/notify-test.yaml

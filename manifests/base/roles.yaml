@@ -410,7 +410,8 @@ rules:
   - apiGroups: ["argoproj.io"]
     resources: ["workflowtemplates"]
     resourceNames:
-      ["backup", "verify-backup", "prune-backups", "game-day", "archive-binlogs", "compare-members", "guard-joins"]
+      ["backup", "verify-backup", "prune-backups", "game-day", "archive-binlogs", "compare-members", "guard-joins",
+       "mirror-backups"]
     verbs: ["get"]
   # Delete replaces outdated or lost archivers. RBAC cannot restrict it to the runs of one template.
   - apiGroups: ["argoproj.io"]

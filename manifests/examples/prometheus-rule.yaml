@@ -174,6 +174,16 @@ spec:
             mysql_cluster: '{{ $labels.cluster }}'
             namespace: '{{ $labels.cluster_namespace }}'
             severity: warning
+        - alert: TiphysMirrorFailing
+          annotations:
+            description: Run `tiphys clusters` to see the cause, and read the log of `mirror-backups`.
+            summary: '{{ $value }} mirrors in {{ $labels.cluster_namespace }} do not have a current copy of the backups.'
+          expr: max by (cluster_namespace) (argo_workflows_tiphys_mirrors_failing) > 0
+          for: "30m"
+          labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
+            severity: critical
         - alert: TiphysBinlogScheduleFailing
           annotations:
             description: Read the log of the last schedule-binlogs run, and check that the schedule is not suspended.

@@ -69,12 +69,15 @@ class ArchiveReader:
         fallback: Looks up the column names that the current history and the backups lack.
     """
 
-    def __init__(self, api: Cluster, bucket: Bucket, cluster: str, live: LiveServer | None = None) -> None:
-        if cluster not in archived_clusters(bucket, api.namespace):
-            raise no_archive(bucket, api.namespace, cluster)
-        extents, self.damage = read_extents(bucket, api.namespace, cluster)
+    def __init__(
+        self, api: Cluster, bucket: Bucket, cluster: str, live: LiveServer | None = None, namespace: str = ""
+    ) -> None:
+        namespace = namespace or api.namespace
+        if cluster not in archived_clusters(bucket, namespace):
+            raise no_archive(bucket, namespace, cluster)
+        extents, self.damage = read_extents(bucket, namespace, cluster)
         if not extents:
-            raise ToolError(self.damage[0]) if self.damage else no_archive(bucket, api.namespace, cluster)
+            raise ToolError(self.damage[0]) if self.damage else no_archive(bucket, namespace, cluster)
         self._api, self._extents = api, extents[::-1]
         # A history that stops early is complete up to there, so a search only warns about it.
         self._shortfalls = [extent.shortfall for extent in extents if extent.shortfall]

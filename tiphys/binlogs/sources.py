@@ -10,6 +10,7 @@ from functools import cached_property
 
 import click
 
+from steps.backups._mirror.location import Location
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
@@ -27,6 +28,7 @@ from tiphys.binlogs.row_search import LayoutFinder, RowSearch
 from tiphys.binlogs.summary import Summary, summarize
 from tiphys.binlogs.table_layout import Layout
 from tiphys.binlogs.window import Window
+from tiphys.clients._location import open_location
 from tiphys.clients.cluster import Cluster, safe
 from tiphys.clients.s3 import bucket_of
 from tiphys.errors import ToolError
@@ -38,8 +40,14 @@ DISORDER = timedelta(seconds=5)
 
 
 @contextmanager
-def open_sources(api: Cluster, name: str, endpoint: str | None, live: LiveServer | None) -> Iterator[Sources]:
+def open_sources(
+    api: Cluster, name: str, endpoint: str | None, live: LiveServer | None, location: Location | None = None
+) -> Iterator[Sources]:
     """Yield the sources of a cluster's transactions. Raise ToolError if neither of them can be read."""
+    if location and location.parameters:
+        with open_location(api, location, endpoint) as bucket:
+            yield _ArchiveOnly(api, name, ArchiveReader(api, bucket, name, live, location.namespace))
+        return
     with ExitStack() as stack:
         try:
             archive = ArchiveReader(api, stack.enter_context(bucket_of(api, endpoint)), name, live)
@@ -178,3 +186,12 @@ class Sources:
         if member.pod not in self._finders:
             self._finders[member.pod] = Definitions(MemberDdl(member), lambda: None).layout
         return self._finders[member.pod]
+
+
+class _ArchiveOnly(Sources):
+    """An archive from elsewhere. A local cluster with the same name may be unrelated to it."""
+
+    @cached_property
+    def _resource(self) -> InnoDBCluster | None:
+        self._cluster_problem = "With --from-bucket or --from-namespace, only the archive is read."
+        return None

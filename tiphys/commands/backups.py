@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from tiphys.clients.cluster import Cluster
+from tiphys.commands._location import location_options
 from tiphys.commands.runs import cluster_options
 from tiphys.doctor.findings import terminal_width
 from tiphys.errors import NotFound, ToolError
@@ -17,6 +18,7 @@ from tiphys.runs._wrapping import fitted
 from tiphys.runs.printed import submit_command
 
 if TYPE_CHECKING:
+    from steps.backups._mirror.location import Location
     from steps.backups.binlogs.archive.spans import Span
     from steps.backups.catalog.listing import Backup, Catalog
     from steps.backups.catalog.retention import Decision
@@ -43,13 +45,21 @@ def backups() -> None:
 @backups.command("list")
 @click.option("-c", "--cluster", "only", metavar="NAME", help="List only the backups of this cluster.")
 @_output
+@location_options
 @endpoint_option
 @cluster_options
-def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str | None) -> None:
+def list_backups(
+    cluster: Cluster,
+    only: str | None,
+    output: str,
+    endpoint: str | None,
+    from_bucket: str | None = None,
+    from_namespace: str | None = None,
+) -> None:
     """List all backups, newest first, including unfinished ones."""
     from steps.backups.catalog.listing import BACKUP_NAME, read_catalog
     from tiphys.binlogs.status import span_text, span_values
-    from tiphys.clients.s3 import bucket_of
+    from tiphys.clients._location import location_of, open_location
     from tiphys.runs.backups import (
         COLUMNS,
         backup_rows,
@@ -62,10 +72,12 @@ def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str 
     )
     from tiphys.runs.listing import table
 
-    with bucket_of(cluster, endpoint) as bucket:
-        catalog = read_catalog(bucket, installation=_installation(cluster))
-        decisions = _decisions(cluster, bucket, catalog)
+    location = location_of(cluster, from_bucket, from_namespace)
+    with open_location(cluster, location, endpoint) as bucket:
+        catalog = read_catalog(bucket, leftovers=not from_bucket, installation=_installation(cluster))
+        decisions = _decisions(cluster, bucket, catalog, location)
         finished = [backup for backup in catalog.backups if only in (None, backup.cluster)]
+        finished = [backup for backup in finished if from_namespace in (None, backup.namespace)]
         spans = _spans(bucket, finished)
 
     def is_selected(name: str) -> bool:
@@ -100,6 +112,8 @@ def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str 
         click.echo("\n".join(table(backup_rows(catalog, finished, decisions), COLUMNS)))
         # Scripts read each line below the header as a backup, so the total does not go to stdout.
         click.echo(total_line(finished), err=True)
+    elif location.parameters:
+        click.echo(f"{bucket.url()} has no such backup. Check --from-namespace and s3-prefix.")
     else:
         click.echo(_without_backups(cluster, only, {backup.cluster for backup in catalog.backups}))
     if spans:
@@ -123,9 +137,18 @@ def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str 
 @click.argument("name")
 @click.option("-c", "--cluster", "source_cluster", metavar="NAME", help="Cluster that `latest` refers to.")
 @_output
+@location_options
 @endpoint_option
 @cluster_options
-def show_backup(cluster: Cluster, name: str, source_cluster: str | None, output: str, endpoint: str | None) -> None:
+def show_backup(
+    cluster: Cluster,
+    name: str,
+    source_cluster: str | None,
+    output: str,
+    endpoint: str | None,
+    from_bucket: str | None = None,
+    from_namespace: str | None = None,
+) -> None:
     """Show the details of backup NAME.
 
     The details include when it was taken, its tables, whether it was verified, and which retention rule keeps it. NAME
@@ -135,23 +158,26 @@ def show_backup(cluster: Cluster, name: str, source_cluster: str | None, output:
     from steps.backups.catalog.manifest import MANIFEST, Manifest
     from steps.backups.dump_format.layout import backup_prefix
     from tiphys.binlogs.status import span_text, span_values
-    from tiphys.clients.s3 import bucket_of
+    from tiphys.clients._location import location_of, open_location
     from tiphys.runs.backups import page, values_of
 
-    with bucket_of(cluster, endpoint) as bucket:
-        catalog = read_catalog(bucket, installation=_installation(cluster))
+    location = location_of(cluster, from_bucket, from_namespace)
+    with open_location(cluster, location, endpoint) as bucket:
+        catalog = read_catalog(bucket, leftovers=not from_bucket, installation=_installation(cluster))
         matches = [backup for backup in catalog.backups if backup.name == name]
         if name == "latest":
             if source_cluster is None:
                 raise ToolError("`latest` needs a cluster: add --cluster NAME")
-            matches = catalog.latest(source_cluster, cluster.namespace, physical=True)
+            matches = catalog.latest(source_cluster, location.namespace, physical=True)
         if not matches:
             raise ToolError(_explain_missing(catalog, name, source_cluster))
-        backup, decision = matches[0], _decisions(cluster, bucket, catalog)[matches[0].name]
+        backup, decision = matches[0], _decisions(cluster, bucket, catalog, location)[matches[0].name]
         manifest = Manifest.parse(bucket.get(backup_prefix(backup.name) + MANIFEST), physical=True)
         bucket_name, span = bucket.name, _spans(bucket, [backup]).get(backup.name)
     if output == "table":
-        lines = page(backup, manifest, decision, catalog.at, bucket_name, bucket.prefix, cluster.namespace)
+        lines = page(
+            backup, manifest, decision, catalog.at, bucket_name, bucket.prefix, cluster.namespace, location.parameters
+        )
         if span:
             lines.append(f"With -p until=TIME: {span_text(span)}")
         click.echo("\n".join(fitted(lines, terminal_width(sys.stdout))))
@@ -188,11 +214,15 @@ def _installation(cluster: Cluster) -> str:
         return installation_id(str(cluster.where.kubeconfig or ""))
 
 
-def _decisions(cluster: Cluster, bucket: Bucket, catalog: Catalog) -> dict[str, Decision]:
+def _decisions(cluster: Cluster, bucket: Bucket, catalog: Catalog, location: Location) -> dict[str, Decision]:
     from steps.backups.catalog.leases import active_leases
+    from steps.backups.catalog.retention import Decision
     from tiphys.runs.backups import decisions
     from tiphys.runs.declared import clusters_with_declared
 
+    if location.parameters:
+        reasons = ("this namespace's prune-backups does not apply to it",)
+        return {backup.name: Decision(backup.name, True, reasons, "-") for backup in catalog.backups}
     try:
         clusters = clusters_with_declared(cluster)
     except NotFound:

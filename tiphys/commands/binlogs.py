@@ -14,11 +14,13 @@ from steps.core.report.text import counted
 from tiphys.binlogs.text import wrap
 from tiphys.binlogs.window import DEFAULT_WINDOW, parse_window
 from tiphys.clients.cluster import Cluster
+from tiphys.commands._location import location_options
 from tiphys.commands.backups import endpoint_option
 from tiphys.commands.runs import cluster_options
 from tiphys.errors import ToolError
 
 if TYPE_CHECKING:
+    from steps.backups._mirror.location import Location
     from tiphys.binlogs.remedies import Remedy
     from tiphys.binlogs.row_search import RowSearch
     from tiphys.binlogs.summary import Change, Summary
@@ -94,6 +96,7 @@ def binlogs() -> None:
 @click.option("--gtids", "only_gtids", is_flag=True, help="Print only the GTID set of the matches that can be undone.")
 @_json
 @_mysql
+@location_options
 @endpoint_option
 @cluster_options
 def list_transactions(
@@ -109,6 +112,8 @@ def list_transactions(
     mysql: str | None = None,
     columns: tuple[str, ...] = (),
     only_gtids: bool = False,
+    from_bucket: str | None = None,
+    from_namespace: str | None = None,
     **period: str | None,
 ) -> None:
     """List transactions, to find the GTID of a mistake.
@@ -129,6 +134,7 @@ def list_transactions(
     from tiphys.binlogs.remedies import Remedy, archive_note, remedies, shell_word, submit_words
     from tiphys.binlogs.shortlist import Shortlist
     from tiphys.binlogs.sources import open_sources
+    from tiphys.clients._location import location_of
 
     if (keys or columns or only_gtids) and not tables:
         option = "--key" if keys else "--column" if columns else "--gtids"
@@ -138,7 +144,8 @@ def list_transactions(
     rows, live = _row_search(tables, kinds, keys, 0, columns), LiveServer(cluster, name, mysql) if mysql else None
     matches = Matches()
     cascading: set[Change] = set()
-    with open_sources(cluster, name, endpoint, live) as sources:
+    location = location_of(cluster, from_bucket, from_namespace)
+    with open_sources(cluster, name, endpoint, live, location) as sources:
         window = parse_window(sources.end, now=None, **period)
         shortlist = Shortlist(limit, window.focus, tables, parse_kinds(kinds), unusual)
 
@@ -153,17 +160,19 @@ def list_transactions(
 
         warnings = sources.search(window, add, rows if keys or columns else None)
     _require_columns(rows)
-    shown, options = shortlist.result()[0], _given_options(cluster, "kubeconfig", "namespace")
+    shown, options = shortlist.result()[0], _submit_options(cluster, location)
     warnings += sources.cascades.about_shown(shown)
     warnings += sources.cascades.about_hidden(cascading, ChangeFilter(tables, parse_kinds(kinds)))
     target = [f"-c {shell_word(name)}", *_given_options(cluster, "kubeconfig", "namespace", "endpoint", "mysql")]
+    target += [f"--{option} {value}" for option, value in location.parameters.items()]
     selection = {"table": tables, "kind": kinds, "key": keys, "column": columns}
     filters = [f"--{option} {shell_word(value)}" for option, values in selection.items() for value in values]
     level = ["level=column"] if columns else []
     # Undoing a set from an incomplete search would silently leave part of the mistake in place.
     gtids = matches.gtids if tables and not (unusual or sources.damage or rows.unchecked) else None
-    is_set = gtids is not None and len(gtids) > 1
-    commands = remedies(shown, name, options, _program(), undo_parameters=level, with_undo=not is_set)
+    can_undo = not location.parameters  # undo-transaction reads only the cluster's own archive.
+    is_set = can_undo and gtids is not None and len(gtids) > 1
+    commands = remedies(shown, name, options, _program(), undo_parameters=level, with_undo=can_undo and not is_set)
     submit = submit_words(_program(), "undo-transaction", options, f"cluster={name}", *level)
     undo_all = matches.commands(submit, [f"{_program()} binlogs list", *target, *filters]) if is_set else []
     if only_gtids:
@@ -196,6 +205,7 @@ def list_transactions(
 @click.option("--history", metavar="ID", help="Binlog history to read, if the GTID occurs in more than one.")
 @_json
 @_mysql
+@location_options
 @endpoint_option
 @cluster_options
 def show_transaction(
@@ -211,6 +221,8 @@ def show_transaction(
     mysql: str | None,
     endpoint: str | None,
     columns: tuple[str, ...] = (),
+    from_bucket: str | None = None,
+    from_namespace: str | None = None,
 ) -> None:
     """Show the statement and rows of one transaction.
 
@@ -223,6 +235,7 @@ def show_transaction(
     from tiphys.binlogs.remedies import archive_note, remedies
     from tiphys.binlogs.showing import show_document, show_lines
     from tiphys.binlogs.sources import open_sources
+    from tiphys.clients._location import location_of
 
     try:
         gtids = parse_gtids("GTID", gtid)
@@ -231,11 +244,20 @@ def show_transaction(
     if len(gtids) != 1:
         raise click.UsageError(f"GTID={gtid} contains {len(gtids)} transactions. Specify exactly one.")
     rows, live = _row_search(tables, kinds, keys, limit, columns), LiveServer(cluster, name, mysql) if mysql else None
-    with open_sources(cluster, name, endpoint, live) as sources:
+    location = location_of(cluster, from_bucket, from_namespace)
+    with open_sources(cluster, name, endpoint, live, location) as sources:
         summary = sources.transaction(next(iter(gtids)), rows, history)
     _require_columns(rows)
-    options, level = _given_options(cluster, "kubeconfig", "namespace"), ["level=column"] if columns else []
-    commands = remedies([summary], name, options, _program(), with_fallback=True, undo_parameters=level)
+    options, level = _submit_options(cluster, location), ["level=column"] if columns else []
+    commands = remedies(
+        [summary],
+        name,
+        options,
+        _program(),
+        with_fallback=True,
+        undo_parameters=level,
+        with_undo=not location.parameters,
+    )
     warnings = sources.cascades.about_shown([summary])
     if as_json:
         document = {**show_document(summary, rows), "warnings": warnings}
@@ -250,9 +272,17 @@ def show_transaction(
 @binlogs.command("status")
 @click.option("-c", "--cluster", "name", metavar="NAME", help="Show only this MySQL cluster.")
 @_json
+@location_options
 @endpoint_option
 @cluster_options
-def show_status(cluster: Cluster, name: str | None, as_json: bool, endpoint: str | None) -> None:
+def show_status(
+    cluster: Cluster,
+    name: str | None,
+    as_json: bool,
+    endpoint: str | None,
+    from_bucket: str | None = None,
+    from_namespace: str | None = None,
+) -> None:
     """Show the recoverable time ranges, gaps and lag.
 
     If a cluster is deleted and recreated with the same name, its archive starts a new binlog history. The newest
@@ -261,14 +291,15 @@ def show_status(cluster: Cluster, name: str | None, as_json: bool, endpoint: str
     from steps.backups.catalog.listing import read_catalog
     from tiphys.binlogs.reading import HOW_TO_ARCHIVE, archived_clusters, no_archive, read_extents
     from tiphys.binlogs.status import history_lines, history_values
-    from tiphys.clients.s3 import bucket_of
+    from tiphys.clients._location import location_of, open_location
 
-    with bucket_of(cluster, endpoint) as bucket:
-        names = [item for item in archived_clusters(bucket, cluster.namespace) if name in (None, item)]
+    location = location_of(cluster, from_bucket, from_namespace)
+    with open_location(cluster, location, endpoint) as bucket:
+        names = [item for item in archived_clusters(bucket, location.namespace) if name in (None, item)]
         if name is not None and not names:
-            raise no_archive(bucket, cluster.namespace, name)
+            raise no_archive(bucket, location.namespace, name)
         catalog = read_catalog(bucket, leftovers=False)
-        archives = [read_extents(bucket, cluster.namespace, item) for item in names]
+        archives = [read_extents(bucket, location.namespace, item) for item in names]
     histories = [(extent, extent is extents[0]) for extents, _ in archives for extent in extents]
     damage = [problem for _, problems in archives for problem in problems]
     if as_json:
@@ -277,7 +308,7 @@ def show_status(cluster: Cluster, name: str | None, as_json: bool, endpoint: str
     elif histories:
         click.echo("\n\n".join("\n".join(history_lines(item, catalog, newest=newest)) for item, newest in histories))
     elif not damage:
-        _echo(wrap(f"Namespace {cluster.namespace} has no binlog archive. {HOW_TO_ARCHIVE}"))
+        _echo(wrap(f"Namespace {location.namespace} has no binlog archive. {HOW_TO_ARCHIVE}"))
     _fail_on(damage)
 
 
@@ -287,19 +318,29 @@ def show_status(cluster: Cluster, name: str | None, as_json: bool, endpoint: str
 @click.option(
     "--to", "folder", type=click.Path(file_okay=False, path_type=Path), required=True, help="New or empty folder."
 )
+@location_options
 @endpoint_option
 @cluster_options
-def export_files(cluster: Cluster, name: str, folder: Path, endpoint: str | None, **period: str | None) -> None:
+def export_files(
+    cluster: Cluster,
+    name: str,
+    folder: Path,
+    endpoint: str | None,
+    from_bucket: str | None = None,
+    from_namespace: str | None = None,
+    **period: str | None,
+) -> None:
     """Export the binlogs of a period as files that mysqlbinlog can read.
 
     Archive files are exported whole, so they may extend beyond the period. The exported files are not encrypted, and
     they contain row values and password hashes. Damaged files are skipped, and the exit code is then 1.
     """
     from tiphys.binlogs.reading import ArchiveReader
-    from tiphys.clients.s3 import bucket_of
+    from tiphys.clients._location import location_of, open_location
 
-    with bucket_of(cluster, endpoint) as bucket:
-        reader = ArchiveReader(cluster, bucket, name)
+    location = location_of(cluster, from_bucket, from_namespace)
+    with open_location(cluster, location, endpoint) as bucket:
+        reader = ArchiveReader(cluster, bucket, name, namespace=location.namespace)
         window = parse_window(reader.end, now=None, **period)
         warnings = reader.warnings(window)
         pieces = reader.export(window, folder)
@@ -346,6 +387,11 @@ def _program() -> str:
 def _given_options(cluster: Cluster, *names: str) -> list[str]:
     params = click.get_current_context().params | {"namespace": cluster.namespace}
     return [f"--{name} {shlex.quote(params[name])}" for name in names if params[name]]
+
+
+def _submit_options(cluster: Cluster, location: Location) -> list[str]:
+    parameters = [f"-p {name}={value}" for name, value in location.parameters.items()]
+    return [*_given_options(cluster, "kubeconfig", "namespace"), *parameters]
 
 
 def _shared_values(rows: RowSearch, commands: Sequence[Remedy]) -> dict[str, Any]:

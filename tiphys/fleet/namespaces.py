@@ -80,15 +80,15 @@ def read_namespace(cluster: Cluster, name: str, known: Sequence[Object] | None, 
         return Namespace(name, clusters)
     permanent = [item for item in clusters if SCRATCH_LABEL not in (item["metadata"].get("labels") or {})]
     namespace = Namespace(name, permanent, declarations_of(cluster))
+    try:  # A namespace without clusters can still have a mirror.
+        namespace.settings = settings_of(cluster, endpoint)
+    except ToolError as error:
+        namespace.settings = error.message
     if permanent or namespace.declarations.entries:
         try:
             namespace.runs = [run for selector in SELECTORS for run in cluster.list("workflows", selector)]
         except ToolError as error:
             namespace.runs = f"the runs cannot be read: {error.message}"
-        try:
-            namespace.settings = settings_of(cluster, endpoint)
-        except ToolError as error:
-            namespace.settings = error.message
         try:
             namespace.schedules = cluster.list("cronworkflows")
         except ToolError as error:

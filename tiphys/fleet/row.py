@@ -36,6 +36,7 @@ class Row:
         move: The phase and the last recorded lag of a move from another server.
         resource: The InnoDBCluster with its declaration applied, if it exists.
         runs: The namespace's runs, except those of the backup schedules.
+        mirrors: The time to which each mirror can recover, by its name.
     """
 
     namespace: str
@@ -51,6 +52,7 @@ class Row:
     move: dict[str, Any] | None = None
     resource: Cluster | None = field(default=None, compare=False, repr=False)
     runs: Sequence[Object] = field(default=(), compare=False, repr=False)
+    mirrors: dict[str, datetime | None] = field(default_factory=dict)
 
     def mark_unknown(self, reason: object, *fields: str) -> None:
         self.unknown.update(fields)
@@ -73,6 +75,7 @@ class Row:
             "notes": list(dict.fromkeys(self.notes)),
             **({"next_backup": _iso(self.next_backup)} if self.next_backup else {}),
             **({"move": self.move} if self.move else {}),
+            **({"mirrors": {name: _iso(until) for name, until in self.mirrors.items()}} if self.mirrors else {}),
         }
 
 

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from steps.backups._mirror.checks import declared_name, judge_mirrors
+from steps.backups._mirror.status import MirrorStatus, mirrored_clusters, read_statuses
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.cluster.health.declared import judge_declaration
-from steps.cluster.health.finding import OK, UNKNOWN
+from steps.cluster.health.finding import OK, UNKNOWN, health
 from steps.cluster.migration.record import Phase, active_move
 from steps.cluster.policy.backup_schedule import schedule_of
 from steps.cluster.policy.declared import CONFIG_MAP
@@ -77,9 +79,10 @@ def survey(
             if namespace.declarations.error and not namespace.clusters:
                 return [clusters.submit(_unreadable, name, namespace.declarations.problem(""))]
             existing = {str(item["metadata"]["name"]): item for item in namespace.clusters}
+            mirrors = _read_mirrors(namespace, buckets)
             return [
-                clusters.submit(_row, namespace, each, existing.get(each), buckets, now)
-                for each in sorted({*existing, *namespace.declarations.entries})
+                clusters.submit(_row, namespace, each, existing.get(each), buckets, now, mirrors.get(each, {}))
+                for each in sorted({*existing, *namespace.declarations.entries, *mirrors})
                 if only in ("", each)
             ]
 
@@ -91,7 +94,35 @@ def _unreadable(namespace: str, reason: str) -> Row:
     return Row(namespace, "", unknown=set(DETAILS), notes=[reason])
 
 
-def _row(namespace: Namespace, name: str, resource: Object | None, buckets: Buckets, now: datetime) -> Row:
+def _read_mirrors(namespace: Namespace, buckets: Buckets) -> dict[str, dict[str, MirrorStatus]]:
+    """Return the mirrors by cluster. If the bucket cannot be read, the rows report that."""
+    with suppress(StepError, ToolError):
+        if not isinstance(namespace.settings, str):
+            own = buckets.manifests(namespace.settings).bucket
+            return {each: read_statuses(own, namespace.name, each) for each in mirrored_clusters(own, namespace.name)}
+    return {}
+
+
+def _row(
+    namespace: Namespace,
+    name: str,
+    resource: Object | None,
+    buckets: Buckets,
+    now: datetime,
+    mirrors: dict[str, MirrorStatus],
+) -> Row:
+    declared = declared_name(namespace.declarations.apply(InnoDBCluster(resource or {"metadata": {"name": name}})))
+    findings = judge_mirrors(mirrors, declared, now)
+    if resource or name in namespace.declarations.missing([]):
+        row = _local_row(namespace, name, resource, buckets, now)
+    else:
+        row = Row(namespace.name, name, Result("mirror" if health(findings) == OK else health(findings)))
+    row.notes += [finding.seen for finding in findings]
+    row.mirrors = {each.name: each.until for each in mirrors.values()}
+    return row
+
+
+def _local_row(namespace: Namespace, name: str, resource: Object | None, buckets: Buckets, now: datetime) -> Row:
     row = Row(namespace.name, name)
     runs = [] if isinstance(namespace.runs, str) else namespace.runs
     if resource is None:

@@ -196,7 +196,7 @@ def _archives_binlogs(run: Object) -> bool:
     These runs do not block an uninstall, because they run continuously and are safe to stop.
     """
     schedule = (run["metadata"].get("labels") or {}).get("workflows.argoproj.io/cron-workflow")
-    return _template(run) in ("archive-binlogs", "guard-joins") or schedule == "schedule-binlogs"
+    return _template(run) in ("archive-binlogs", "guard-joins", "mirror-backups") or schedule == "schedule-binlogs"
 
 
 def _starts_guards(item: Object) -> bool:

@@ -228,6 +228,15 @@ ALERTS = (
         "Check the recent `backup` runs.",
     ),
     Alert(
+        "TiphysMirrorFailing",
+        f"{by_namespace(series('tiphys_mirrors_failing'))} > 0",
+        "critical",
+        "30m",
+        "A declared mirror has been behind or stopped, or has had a damaged source, for 30 minutes.",
+        "{{ $value }} mirrors in {{ $labels.cluster_namespace }} do not have a current copy of the backups.",
+        "Run `tiphys clusters` to see the cause, and read the log of `mirror-backups`.",
+    ),
+    Alert(
         "TiphysBinlogScheduleFailing",
         f"({schedule_age()} > 900 and {by_namespace(series('tiphys_binlog_clusters'))} > 0) or {schedule_age()} > 4500",
         "warning",

@@ -182,6 +182,15 @@ PANELS = (
         limit=1,
     ),
     Panel(
+        "Lag of mirrors",
+        "timeseries",
+        [(_of_namespace("tiphys_mirror_lag_seconds"), "{{cluster_namespace}}")],
+        unit="s",
+    ),
+    Panel(
+        "Failing mirrors", "timeseries", [(_of_namespace("tiphys_mirrors_failing"), "{{cluster_namespace}}")], limit=1
+    ),
+    Panel(
         "Clusters that archive binlogs",
         "timeseries",
         [(_of_namespace("tiphys_binlog_clusters"), "{{cluster_namespace}}")],

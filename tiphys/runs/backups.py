@@ -8,6 +8,7 @@ from datetime import datetime
 from textwrap import wrap
 from typing import Any
 
+from steps.backups._pruning.candidates import candidates_of
 from steps.backups.catalog.listing import Backup, Catalog, UnfinishedBackup, Verification
 from steps.backups.catalog.manifest import Manifest
 from steps.backups.catalog.retention import Decision, decide
@@ -18,7 +19,7 @@ from steps.clients.s3.retry import ObjectUnreadable
 from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.core.errors import Refused
 from steps.core.report.text import counted
-from steps.runbooks.prune_backups.step import candidates_of, ownership_of, plan_backups, read_rules
+from steps.runbooks.prune_backups.step import ownership_of, plan_backups, read_rules
 from tiphys.runs.printed import submit_command
 
 COLUMNS = ("name", "age", "size", "rows", "made by", "verified rto", "kept as")
@@ -179,8 +180,10 @@ def page(
     bucket: str,
     prefix: str = "",
     namespace: str = "",
+    location: Mapping[str, str] | None = None,
 ) -> list[str]:
-    """Return the lines that `tiphys backups show` prints for a backup."""
+    """Return the lines that `tiphys backups show` prints. `location` has the parameters that find the backup."""
+    selection = {"backup": backup.name, **(location or {})}
     encryption = "none"
     if backup.encryption:
         encryption = " ".join(
@@ -201,7 +204,7 @@ def page(
         "diverged": f"has only the data of {manifest.pod}; `latest` skips it" if backup.diverged else "",
         "omitted": f"{', '.join(backup.omitted)} (broken views)" if backup.omitted else "",
         "encrypted": encryption,
-        "verified": _describe_verification(backup, at),
+        "verified": _describe_verification(backup, at, namespace if location else backup.namespace, selection),
         "kept" if decision.keep else "not kept": "; ".join(decision.reasons),
         "location": f"s3://{bucket}/{'' if backup.unprefixed else prefix}backups/{backup.name}/",
         "gtids": backup.gtid_executed[:200] or "none",
@@ -228,17 +231,17 @@ def page(
     target = {"cluster": "..."}
     if manifest.physical:  # A physical backup can only be restored into a new cluster.
         target = {"cluster": "NEW", "create": "true", **({"like": "backup"} if manifest.cluster_spec else {})}
-    return [*lines, "", f"Restore it: {submit_command('restore', namespace, **target, backup=backup.name)}"]
+    return [*lines, "", f"Restore it: {submit_command('restore', namespace, **target, **selection)}"]
 
 
-def _describe_verification(backup: Backup, at: datetime) -> str:
+def _describe_verification(backup: Backup, at: datetime, namespace: str, selection: Mapping[str, str]) -> str:
     verification = backup.verification
     if verification is None:
-        return f"never: {submit_command('verify-backup', backup.namespace, cluster=backup.cluster, backup=backup.name)}"
+        return f"never: {submit_command('verify-backup', namespace, cluster=backup.cluster, **selection)}"
     times = [] if verification.full else ["only its files were read"]
     times += [f"RTO {seconds(verification.rto_seconds)}"] if verification.rto_seconds is not None else []
     times += [f"RPO {seconds(verification.rpo_seconds)}"] if verification.rpo_seconds is not None else []
-    run = f"; see `tiphys report {verification.run} -n {backup.namespace}`" if verification.run else ""
+    run = f"; see `tiphys report {verification.run} -n {namespace}`" if verification.run else ""
     return f"{verification.verdict} {age(verification.at, at)} ago ({', '.join(times) or 'no times'}){run}"
 
 

@@ -297,6 +297,13 @@ METRICS = (
             ("forks", "forks", "Binlog archives that forked in the last hour, or have had no backup since a fork."),
         )
     ),
+    *(
+        _result_gauge(name, meaning, result, BINLOG_SCHEDULE, per_cluster=False)
+        for name, result, meaning in (
+            ("tiphys_mirror_lag_seconds", "mirror-lag-seconds", "Largest age of a declared mirror's data, in seconds."),
+            ("tiphys_mirrors_failing", "failing-mirrors", "Mirrors that are behind, stopped or have a damaged source."),
+        )
+    ),
     Metric(
         "tiphys_binlog_schedule_timestamp_seconds",
         "Time of the last successful schedule-binlogs run, as a Unix timestamp.",

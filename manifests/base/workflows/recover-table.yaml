@@ -50,6 +50,12 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: from-bucket
+        description: Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read. Cannot be set through a webhook.
+        value: ''
+      - name: from-namespace
+        description: Namespace of the cluster that was backed up. Without from-bucket, this selects the mirror that was pulled from that namespace, if there is one. Cannot be set through a webhook.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: recover
@@ -110,6 +116,8 @@ spec:
           - "--until-gtid={{inputs.parameters.until-gtid}}"
           - "--before-gtid={{inputs.parameters.before-gtid}}"
           - "--skip-gtid={{inputs.parameters.skip-gtid}}"
+          - "--from-bucket={{inputs.parameters.from-bucket}}"
+          - "--from-namespace={{inputs.parameters.from-namespace}}"
           - "--backup={{inputs.parameters.backup}}"
           - "--replace={{inputs.parameters.replace}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
@@ -270,6 +278,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: replace
           - name: dry-run
@@ -338,6 +348,8 @@ spec:
           - "--until-gtid={{inputs.parameters.until-gtid}}"
           - "--before-gtid={{inputs.parameters.before-gtid}}"
           - "--skip-gtid={{inputs.parameters.skip-gtid}}"
+          - "--from-bucket={{inputs.parameters.from-bucket}}"
+          - "--from-namespace={{inputs.parameters.from-namespace}}"
           - "--replace={{inputs.parameters.replace}}"
           - "--request={{inputs.parameters.request}}"
           - "--namespace={{workflow.namespace}}"
@@ -506,6 +518,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: replace
           - name: request
           - name: can-ask
@@ -891,6 +905,10 @@ spec:
                   value: '{{workflow.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{workflow.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{workflow.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{workflow.parameters.backup}}'
                 - name: replace
@@ -914,6 +932,10 @@ spec:
                   value: '{{workflow.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{workflow.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{workflow.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{workflow.parameters.from-namespace}}'
                 - name: replace
                   value: '{{workflow.parameters.replace}}'
                 - name: request
@@ -929,6 +951,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: replace
           - name: dry-run
@@ -965,6 +989,10 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
                 - name: backup
                   value: '{{inputs.parameters.backup}}'
                 - name: replace
@@ -983,6 +1011,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: replace
           - name: request
       retryStrategy:
@@ -1005,6 +1035,10 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
                 - name: replace
                   value: '{{inputs.parameters.replace}}'
                 - name: request

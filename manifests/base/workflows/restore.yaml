@@ -162,6 +162,12 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: from-bucket
+        description: Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read. Cannot be set through a webhook.
+        value: ''
+      - name: from-namespace
+        description: Namespace of the cluster that was backed up. Without from-bucket, this selects the mirror that was pulled from that namespace, if there is one. Cannot be set through a webhook.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: restore
@@ -224,6 +230,8 @@ spec:
           - "--until-gtid={{inputs.parameters.until-gtid}}"
           - "--before-gtid={{inputs.parameters.before-gtid}}"
           - "--skip-gtid={{inputs.parameters.skip-gtid}}"
+          - "--from-bucket={{inputs.parameters.from-bucket}}"
+          - "--from-namespace={{inputs.parameters.from-namespace}}"
           - "--backup={{inputs.parameters.backup}}"
           - "--from-cluster={{inputs.parameters.from-cluster}}"
           - "--schemas={{inputs.parameters.schemas}}"
@@ -407,6 +415,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: from-cluster
           - name: schemas
@@ -531,6 +541,8 @@ spec:
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
+          - "--from-bucket={{inputs.parameters.from-bucket}}"
+          - "--from-namespace={{inputs.parameters.from-namespace}}"
           - "--backup={{inputs.parameters.backup}}"
           - "--like={{inputs.parameters.like}}"
           - "--servers={{inputs.parameters.servers}}"
@@ -706,6 +718,8 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: like
           - name: servers
@@ -760,6 +774,8 @@ spec:
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
+          - "--from-bucket={{inputs.parameters.from-bucket}}"
+          - "--from-namespace={{inputs.parameters.from-namespace}}"
           - "--backup={{inputs.parameters.backup}}"
           - "--like={{inputs.parameters.like}}"
           - "--servers={{inputs.parameters.servers}}"
@@ -935,6 +951,8 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: like
           - name: servers
@@ -1162,6 +1180,8 @@ spec:
           - "--until-gtid={{inputs.parameters.until-gtid}}"
           - "--before-gtid={{inputs.parameters.before-gtid}}"
           - "--skip-gtid={{inputs.parameters.skip-gtid}}"
+          - "--from-bucket={{inputs.parameters.from-bucket}}"
+          - "--from-namespace={{inputs.parameters.from-namespace}}"
           - "--backup={{inputs.parameters.backup}}"
           - "--from-cluster={{inputs.parameters.from-cluster}}"
           - "--schemas={{inputs.parameters.schemas}}"
@@ -1344,6 +1364,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: from-cluster
           - name: schemas
@@ -1573,6 +1595,10 @@ spec:
                   value: '{{workflow.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{workflow.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{workflow.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{workflow.parameters.backup}}'
                 - name: from-cluster
@@ -1758,6 +1784,10 @@ spec:
                   value: '{{workflow.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{workflow.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{workflow.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{workflow.parameters.backup}}'
                 - name: from-cluster
@@ -1798,6 +1828,10 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
+                - name: from-bucket
+                  value: '{{workflow.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{steps.find-backup.outputs.parameters.found}}'
                 - name: like
@@ -1827,6 +1861,10 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
+                - name: from-bucket
+                  value: '{{workflow.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{steps.find-backup.outputs.parameters.found}}'
                 - name: like
@@ -1895,6 +1933,10 @@ spec:
                   value: '{{workflow.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{workflow.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{workflow.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{workflow.parameters.backup}}'
                 - name: from-cluster
@@ -1947,6 +1989,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: from-cluster
           - name: schemas
@@ -1982,6 +2026,10 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
                 - name: backup
                   value: '{{inputs.parameters.backup}}'
                 - name: from-cluster
@@ -2028,6 +2076,10 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
                 - name: backup
                   value: '{{inputs.parameters.backup}}'
                 - name: from-cluster
@@ -2068,6 +2120,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: from-cluster
           - name: schemas
@@ -2105,6 +2159,10 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
                 - name: backup
                   value: '{{inputs.parameters.backup}}'
                 - name: from-cluster
@@ -2218,6 +2276,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: from-cluster
           - name: schemas
@@ -2261,6 +2321,10 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
                 - name: backup
                   value: '{{inputs.parameters.backup}}'
                 - name: from-cluster
@@ -2305,6 +2369,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: from-cluster
           - name: schemas
@@ -2346,6 +2412,10 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
                 - name: backup
                   value: '{{inputs.parameters.backup}}'
                 - name: from-cluster
@@ -2390,6 +2460,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: from-cluster
           - name: schemas
@@ -2431,6 +2503,10 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
                 - name: backup
                   value: '{{inputs.parameters.backup}}'
                 - name: from-cluster

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import cached_property
 
+from steps.backups._mirror.record import MirrorRecords
 from steps.backups._pruning.record import UNKNOWN, PruneRecord, read_records
 from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
 from steps.backups.binlogs.archive.documents import DamagedArchive
@@ -63,6 +64,8 @@ class Ownership:
             return ""
         if unprefixed:
             reason = f"it is outside {self.bucket.prefix} and its owner is {owner or UNKNOWN}"
+        elif owner in self._mirrored_owners:
+            reason = f"it belongs to a mirror of installation {owner or UNKNOWN}, which has its own retention"
         elif owner in self._rivals:
             reason = f"its owner is {owner or UNKNOWN}, {self._rivals[owner]}"
         elif not owner and self._rivals:
@@ -121,6 +124,12 @@ class Ownership:
     def _is_adopted(self, owner: str, written: datetime | None) -> bool:
         adopted = self.record.adopted.get(owner or UNKNOWN)
         return adopted is not None and (written or self.catalog.at) <= adopted
+
+    @cached_property
+    def _mirrored_owners(self) -> list[str]:
+        """The installations whose backups of a cluster with this name were pushed here."""
+        mirror = MirrorRecords(self.bucket.own, self.namespace, self.cluster).read() if self.cluster else None
+        return ["", *mirror.owners] if mirror else []
 
     @cached_property
     def _records(self) -> dict[str, PruneRecord]:

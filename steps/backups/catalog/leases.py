@@ -17,10 +17,10 @@ import secrets
 import socket
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, suppress
 from datetime import datetime, timedelta
 
-from steps.clients.s3._refusals import optional_write
+from steps.clients.s3._refusals import WRITE_REFUSALS, ReadOnlyBucket, optional_write
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_objects
 from steps.core.errors import Refused, StepError
@@ -110,7 +110,7 @@ def hold_backup(bucket: Bucket, name: str, run: str, *, required: bool = True) -
 
 def _write(bucket: Bucket, name: str, key: str, content: bytes, required: bool) -> None:
     warning = f"The lease on {name} was not written, so pruning could delete that backup while it is read."
-    with nullcontext() if required else optional_write(warning):
+    with optional_write(warning, (ReadOnlyBucket,) if required else WRITE_REFUSALS):
         bucket.put(key, content)
 
 

@@ -38,7 +38,10 @@ FINISHED_ANNOTATION = "tiphys.dev/restored-by"
 REPEAT_SECONDS = 7 * 24 * 3600
 """How long `backup=latest` continues a restore that has not changed live data. After that, it starts a new one."""
 
-_IDENTIFYING = ("backup", "from-cluster", "schemas", "tables", "until", "until-gtid", "before-gtid", "skip-gtid")
+_IDENTIFYING = (
+    *("backup", "from-cluster", "from-bucket", "from-namespace", "schemas", "tables"),
+    *("until", "until-gtid", "before-gtid", "skip-gtid"),
+)
 """A restore repeats an earlier one if these parameters are equal."""
 
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 
+from steps.backups._mirror.location import Location
 from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.archive.history_choice import NothingToReplay, check_unambiguous
 from steps.backups.binlogs.archive.incomplete import lenient_archives_of
@@ -107,6 +108,7 @@ def find_plan(
     into: str = "",
     physical: Collection[str] = (),
     parameters: Mapping[str, str] | None = None,
+    location: Location | None = None,
 ) -> RecoveryPlan:
     """Plan a recovery from the named backup, or from the cluster's most suitable backup if `backup` is ``latest``.
 
@@ -116,6 +118,7 @@ def find_plan(
         into: The name of the cluster to recover into.
         physical: The names of the physical backups that may be used.
         parameters: The parameters of the restore, for the command that an error suggests.
+        location: The parameters with which `bucket` was opened.
 
     Raises:
         StepError: The backup does not exist, or the binlog archive does not cover the range from the backup to the
@@ -123,7 +126,7 @@ def find_plan(
     """
     catalog = _usable_catalog(bucket, backup, physical)
     backups = _requested_backups(bucket, catalog, backup, cluster, namespace)
-    source = find_source(kube, backups[0])
+    source = None if location and location.is_of_another_site(backups[0]) else find_source(kube, backups[0])
     search = _start_search(bucket, catalog, backups, source, into, may_choose=backup == "latest")
     try:
         plan = search.plan_from_intact_backup(target)

@@ -22,7 +22,6 @@ from steps.backups.scratch.records import VerificationRequest, now
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import SERVER_PORT, session
 from steps.clients.mysql.option_file import settings_of
-from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.restores.recovery import read_recovery
@@ -50,7 +49,7 @@ def scratch_request(kube: Kube, cluster: str, workflow: str, backup: Backup, sou
 def clone_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> None:
     """Create the scratch cluster from a physical backup, or continue an earlier attempt."""
     started = time.monotonic()
-    bucket = Bucket.from_environment(connections=16)
+    bucket = order.location.open(16)
     with closing(bucket), read_lease(bucket, order.backup, order.run, lingers=True, required=False):
         backup = open_backup(bucket, order.backup)
 
@@ -118,6 +117,7 @@ def run_restore_step(order: VerificationRequest, namespace: str) -> int:
     """Run the `restore` step with the options that a user would pass, and return the number of rows."""
     options = [f"--namespace={namespace}", f"--cluster={order.scratch}", f"--backup={order.backup}"]
     options.append(f"--parallel={order.parallel}")
+    options += [f"--{name}={value}" for name, value in order.location.parameters.items()]
     if order.keyless:
         # Add an invisible primary key to tables that have no key, or Group Replication would reject their rows.
         options.append("--invisible-key=true")

@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, TypeVar
 
+from steps.backups._mirror.location import Location
 from steps.backups.catalog.manifest import PHYSICAL
 from steps.core.errors import BadParameters
 
@@ -91,6 +92,17 @@ class VerificationRequest:
     compare_server: str = ""
     rate_limit: float = 0.0
     cluster_spec: str = ""
+    from_bucket: str = ""
+    from_namespace: str = ""
+
+    @property
+    def location(self) -> Location:
+        return Location(self.namespace, self.from_bucket, self.from_namespace)
+
+    def reading_from(self, location: Location) -> VerificationRequest:
+        return dataclasses.replace(
+            self, from_bucket=location.from_bucket or "", from_namespace=location.from_namespace or ""
+        )
 
     @property
     def is_physical(self) -> bool:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from steps.backups.status.max_age import BACKUP_DUE_HOURS
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
+from steps.cluster.policy._mirror import declared_mirror
 from steps.cluster.policy.backup_schedule import backup_limit
 from steps.cluster.policy.production import is_production
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
@@ -80,9 +81,10 @@ class BackupStatus:
 def read_backups(clusters: Sequence[Cluster]) -> Catalog | str:
     """Return the backup catalog, or the reason why it is unavailable.
 
-    S3 is read only if at least one cluster has scheduled backups or binlog archiving enabled.
+    S3 is read only if at least one cluster has scheduled backups, binlog archiving or a mirror.
     """
-    if not any("on" in (item.labels.get(BACKUPS_LABEL), item.labels.get(BINLOGS_LABEL)) for item in clusters):
+    is_enabled = any("on" in (item.labels.get(BACKUPS_LABEL), item.labels.get(BINLOGS_LABEL)) for item in clusters)
+    if not (is_enabled or any(declared_mirror(item.annotations) for item in clusters)):
         return "no cluster has scheduled backups or binlog archiving enabled"
     return catalog_or_error()
 

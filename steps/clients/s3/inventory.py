@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 from itertools import islice
@@ -34,6 +34,7 @@ class StoredObject:
     key: str
     size: int
     modified: datetime
+    etag: str = field(default="", compare=False)
 
 
 @dataclass(frozen=True)
@@ -78,7 +79,9 @@ def _page(layer: Bucket, prefix: str, after: str, limit: int) -> list[StoredObje
 
 def _objects_in(page: Any, layer: Bucket, prefix: str) -> list[StoredObject]:
     return [
-        StoredObject(layer.relative_key(item["Key"], prefix), int(item["Size"]), item["LastModified"])
+        StoredObject(
+            layer.relative_key(item["Key"], prefix), int(item["Size"]), item["LastModified"], item.get("ETag", "")
+        )
         for item in page.get("Contents", [])
     ]
 

@@ -132,13 +132,19 @@ class Upload:
         while len(self._buffer) >= self._part_bytes:
             self._send(self._take_buffered(self._part_bytes))
 
-    def finish(self) -> None:
-        """Send the remaining content and complete the upload, which creates the object."""
+    def finish(self, check: Callable[[], None] | None = None) -> None:
+        """Send the remaining content and complete the upload, which creates the object.
+
+        Args:
+            check: Called as soon as `size` and `sha256` are final. If it raises an error, no object is created.
+        """
         if self._new_sealer is not None:
             self._seal(last=True)
         while self._id and len(self._buffer) > self._part_bytes:
             self._send(self._take_buffered(self._part_bytes))
         content = self._take_buffered(len(self._buffer))
+        if check:
+            check()
         if not self._id:
             self.bucket.put(self.key, content)
             return

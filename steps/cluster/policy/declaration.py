@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 from difflib import get_close_matches
 from typing import Any
 
+from steps.cluster.policy._mirror import declared_mirror
+
 DOMAIN = "tiphys.dev/"
 DRILLS, ENVIRONMENT = f"{DOMAIN}drills", f"{DOMAIN}environment"
 PROTECTED = f"{DOMAIN}protected"
@@ -44,6 +46,7 @@ ANNOTATIONS = tuple(
         "auto-repair",
         "auto-repair-keep-binlogs",
         "auto-repair-max-storage",
+        "mirror-backups",
     )
 )
 """The annotations that can be declared. Locks and other state are valid only on the InnoDBCluster itself."""
@@ -58,6 +61,11 @@ class Declaration:
     labels: dict[str, str] = field(default_factory=dict)
     annotations: dict[str, str] = field(default_factory=dict)
     problems: list[str] = field(default_factory=list)
+
+    @property
+    def is_of_another_site(self) -> bool:
+        """Whether the entry only pulls a mirror, so that the cluster is not expected to exist here."""
+        return "from-bucket" in declared_mirror(self.annotations) and not self.labels
 
 
 def standard_value(label: str, text: str) -> str | None:

@@ -82,7 +82,7 @@ class Declarations:
         `clusters` must contain every InnoDBCluster in the namespace.
         """
         existing = {cluster.name for cluster in clusters}
-        return [name for name in self.entries if name not in existing]
+        return [name for name, entry in self.entries.items() if name not in existing and not entry.is_of_another_site]
 
     def conflicts(self, cluster: Cluster) -> list[str]:
         """Describe each label or annotation whose value on the InnoDBCluster differs from the declared value."""

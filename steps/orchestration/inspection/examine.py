@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from steps.backups._mirror.checks import check_mirrors
 from steps.backups.catalog.listing import Catalog
 from steps.backups.status.backups import backup_status
 from steps.backups.status.binlog_checks import read_archiving
@@ -107,6 +108,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         move=check_move(snapshot, credentials, timeout),
         join_guard=check_join_guard(resource, snapshot.topology, credentials, timeout),
         certificates=check_certificates(kube, resource, servers),
+        mirrors=check_mirrors(resource, backups),
         replicas=check_replicas(kube, snapshot, credentials, timeout),
     )
 

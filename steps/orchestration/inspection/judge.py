@@ -54,6 +54,7 @@ class Inspection:
     join_guard: Sequence[Finding] = ()
     certificates: Sequence[Finding] = ()
     replicas: Sequence[Finding] = ()
+    mirrors: Sequence[Finding] = ()
 
 
 BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
@@ -116,6 +117,7 @@ DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
     "notes": lambda inspection: placement.judge_notes(inspection.placement, bool(inspection.facts.writers_by_mode)),
     "protection": lambda inspection: [*inspection.backup_volume, *judge_backups(inspection.protection)],
     "binlogs": lambda inspection: judge_archiving(inspection.archiving, inspection.protection),
+    "mirrors": lambda inspection: list(inspection.mirrors),
     "recovery": lambda inspection: judge_recovery(inspection.servers),
     "XA transactions": lambda inspection: judge_prepared(inspection.servers),
     "declaration": lambda inspection: list(inspection.declaration),

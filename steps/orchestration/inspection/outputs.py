@@ -117,7 +117,7 @@ def write_reports(
     if as_json:
         click.echo(text)
     problems = [(cluster.name, finding) for cluster in examined for finding in cluster.of(CRITICAL, WARNING)]
-    problems += missing
+    problems += [(name, finding) for name, finding in missing if finding.severity != OK]
     diagnosed = [finding for cluster in examined for finding in cluster.inspection.diagnosis.causes]
     # A warning about sessions is common, and does not explain a critical finding.
     causes = {each.check for each in diagnosed if each.severity == CRITICAL or each.check not in SESSION_CHECKS}
@@ -134,9 +134,9 @@ def write_reports(
         members_online=sum(cluster.inspection.facts.topology.online for cluster in examined),
         summary=(
             "; ".join(f"{name}: {finding.check}: {finding.seen}" for name, finding in problems)[:500]
-            or _healthy_summary(examined, list(unchecked or ()))
+            or _healthy_summary(examined, list(unchecked or ()), missing)
         )
-        + _lags(examined),
+        + _lags(examined, missing),
         report=folder / JSON,
         page=folder / HTML,
         junit=folder / XML,
@@ -148,7 +148,7 @@ def write_reports(
     )
     incidents_first = sorted(examined, key=lambda one: (one.name in less_urgent, not one.inspection.diagnosis.advice))
     advice.offer(*(each for one in incidents_first for each in one.next))
-    advice.offer(*(each for name, finding in missing for each in advice_of(name, [finding])))
+    advice.offer(*(each for name, finding in missing if finding.severity != OK for each in advice_of(name, [finding])))
     error = failure(problems, fail_on)
     if error is not None:
         error.outputs = outputs
@@ -176,14 +176,16 @@ def failure(problems: Sequence[tuple[str, Finding]], fail_on: str) -> StepError 
     return error_class(f"{label}: {'; '.join(lines)}.")
 
 
-def _lags(examined: Sequence[CheckedCluster]) -> str:
-    return "".join(f"; {each.seen}" for cluster in examined for each in cluster.of(OK) if each.check == "move")
+def _lags(examined: Sequence[CheckedCluster], missing: Missing) -> str:
+    findings = [*(each for cluster in examined for each in cluster.findings), *(each for _, each in missing)]
+    return "".join(f"; {each.seen}" for each in findings if each.severity == OK and each.check in ("move", "mirror"))
 
 
-def _healthy_summary(examined: Sequence[CheckedCluster], unchecked: Sequence[str] = ()) -> str:
+def _healthy_summary(examined: Sequence[CheckedCluster], unchecked: Sequence[str], missing: Missing) -> str:
     if unchecked:
         return f"not checked: {first(unchecked)}"
-    return f"no problems found: {', '.join(cluster.name for cluster in examined)}" if examined else "no clusters"
+    names = report.checked_names(examined, missing)
+    return f"no problems found: {names}" if names else "no clusters"
 
 
 def critical_findings(problems: Sequence[tuple[str, Finding]]) -> str:
@@ -273,13 +275,16 @@ def cluster_metrics(examined: Sequence[CheckedCluster], missing: Missing, unchec
         for one in examined
     ]
     entries += [ClusterMetrics(name, checked=0, **_backup_values(status)) for name, status in unchecked.items()]
-    # Add an entry for each cluster that is declared but does not exist. Each has a critical finding in `missing`.
-    # Skip warnings in `missing`, which only mean that the ConfigMap tiphys-clusters is unreadable.
-    entries += [
-        ClusterMetrics(name, health_level=LEVELS[CRITICAL], critical=1)
-        for name, finding in missing
-        if finding.severity == CRITICAL and finding.check != triggers.CHECK
-    ]
+    # Add an entry for each cluster that does not exist, but is declared or mirrored.
+    # Skip other warnings in `missing`, which only mean that the ConfigMap tiphys-clusters is unreadable.
+    absent: dict[str, list[Finding]] = {}
+    for name, finding in missing:
+        if finding.check == "mirror" or (finding.severity == CRITICAL and finding.check != triggers.CHECK):
+            absent.setdefault(name, []).append(finding)
+    for name, findings in absent.items():
+        counts = Counter(each.severity for each in findings)
+        level = LEVELS[health(findings)]
+        entries.append(ClusterMetrics(name, health_level=level, critical=counts[CRITICAL], warnings=counts[WARNING]))
     rows = [dict(zip(KEYS, map(str, asdict(entry).values()), strict=True)) for entry in entries]
     return json.dumps(rows, separators=(",", ":"))
 

@@ -105,6 +105,11 @@ def context(examined: Sequence[CheckedCluster], at: datetime, run: str, missing:
     }
 
 
+def checked_names(examined: Sequence[CheckedCluster], missing: Missing) -> str:
+    """List the clusters, including those of which only a mirror was checked."""
+    return ", ".join(dict.fromkeys([*(cluster.name for cluster in examined), *(name for name, _ in missing)]))
+
+
 def sentence(examined: Sequence[CheckedCluster], missing: Missing = ()) -> str:
     """Return a one-line summary of all findings."""
     if not examined and not missing:
@@ -113,7 +118,7 @@ def sentence(examined: Sequence[CheckedCluster], missing: Missing = ()) -> str:
     critical = [finding for finding in findings if finding.severity == CRITICAL]
     warnings = [finding for finding in findings if finding.severity == WARNING]
     if not critical and not warnings:
-        return f"{', '.join(cluster.name for cluster in examined)}: no problems found"
+        return f"{checked_names(examined, missing)}: no problems found"
     parts = [f"{len(critical)} critical"] if critical else []
     parts += [counted(len(warnings), "warning")] if warnings else []
     checks = dict.fromkeys(finding.check for finding in [*critical, *warnings])

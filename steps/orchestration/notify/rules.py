@@ -84,7 +84,7 @@ class Rules:
             if key.startswith(("approval/", "pending/")) and key not in waiting and is_settled:
                 self._wait_ended(key, condition, runs)
         for run in active:
-            if run.template in ("archive-binlogs", "guard-joins"):
+            if run.template in ("archive-binlogs", "guard-joins", "mirror-backups"):
                 started = [
                     node["startedAt"] for node in run.nodes if (node["type"], node["phase"]) == ("Pod", "Running")
                 ]

@@ -11,6 +11,7 @@ from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.core.errors import StepError
 from steps.core.log import log
+from steps.orchestration.schedules._mirrors import select_mirrors
 from steps.orchestration.schedules.start import select_clusters
 
 SCHEDULE = "schedule-binlogs"
@@ -31,5 +32,5 @@ def set_idle(kube: Kube, *, idle: bool) -> None:
 
 def resume_if_needed(kube: Kube) -> None:
     """Restore the schedule's normal interval. `reap` calls this, because it runs more often than the idle schedule."""
-    if any(select_clusters(kube, label)[0] for label in (BINLOGS_LABEL, JOIN_GUARD)):
+    if any(select_clusters(kube, label)[0] for label in (BINLOGS_LABEL, JOIN_GUARD)) or select_mirrors(kube):
         set_idle(kube, idle=False)

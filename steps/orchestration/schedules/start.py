@@ -11,6 +11,7 @@ from steps.clients.kube.errors import Conflict
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import FAILED, INSTANCE_LABEL, phase_of
 from steps.cluster.client import Kube
+from steps.cluster.policy._mirror import MIRROR
 from steps.cluster.policy.declared import CONFIG_MAP, read_declarations
 from steps.cluster.policy.own_keys import allows_pruning
 from steps.cluster.resource import Cluster
@@ -37,6 +38,7 @@ FIXED_PARAMETERS: Mapping[str, Mapping[str, str]] = {
     PRUNE: {"dry-run": "false"},
     GAME_DAY: {"dry-run": "false"},
     COMPARE: {"dry-run": "false"},
+    MIRROR: {"follow": "true", "dry-run": "false"},
 }
 """Extra parameters of scheduled runs, by template name. They turn off `dry-run`, so that the runs take effect."""
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import time
 
+from steps.backups._mirror.checks import check_mirrors
 from steps.backups.status.backups import BackupStatus, backup_status, read_backups
 from steps.backups.status.max_age import read_backup_limit
 from steps.clients.s3._time_limits import short_time_limits
@@ -23,6 +24,7 @@ from steps.orchestration.incidents.new_primary import notice_new_primary
 from steps.orchestration.inspection import triggers
 from steps.orchestration.inspection.examine import examine
 from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, log_finding, log_findings, write_reports
+from steps.orchestration.schedules._mirrors import with_mirror
 
 
 @step("check-all-clusters")
@@ -44,9 +46,12 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     by_name = {item.name: item for item in resources if SCRATCH_LABEL not in item.labels}
     if not by_name:
         log("clusters-not-found", namespace=namespace)
+    absent = [each for each in with_mirror(declarations, existing, namespace) if each.name not in by_name]
     with short_time_limits():
-        backups = read_backups(resources)
+        backups = read_backups([*resources, *absent])
+        mirrors = [(each.name, finding) for each in absent for finding in check_mirrors(each, backups)]
     missing = [*judge_missing(declarations, existing), *triggers.check(kube, os.environ.get("TIPHYS_WORKFLOW", ""))]
+    missing += mirrors
     for name, finding in missing:
         log_finding(name, finding)
     checked, refusals, errors, unchecked = [], list[str](), list[StepError](), dict[str, BackupStatus]()

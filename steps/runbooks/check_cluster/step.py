@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import click
 
-from steps.backups.status.backups import read_backups
+from steps.backups._mirror.checks import check_mirrors
+from steps.backups.status.backups import catalog_or_error, read_backups
 from steps.clients.s3._time_limits import short_time_limits
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.health.declared import suggest_protection
-from steps.cluster.health.finding import CRITICAL, WARNING
-from steps.cluster.policy.declared import with_declared
+from steps.cluster.health.finding import CRITICAL, WARNING, Finding
+from steps.cluster.policy.declared import read_declarations, with_declared
 from steps.core import polling
 from steps.core.declare import option, step, target_options
 from steps.core.log import log
 from steps.orchestration.inspection.examine import CheckedCluster, examine
-from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, log_findings, write_reports
+from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, log_finding, log_findings, write_reports
+from steps.orchestration.schedules._mirrors import absent_cluster
 
 
 @step("check-cluster")
@@ -34,7 +36,23 @@ def check_cluster(namespace: str, cluster: str, fail_on: str, print_json: bool) 
     """
     started = polling.now()
     kube = client.connect(namespace)
+    if kube.find_cluster(cluster) is None and (mirrors := _check_only_mirrors(kube, cluster)):
+        return write_reports([], fail_on, print_json, [(cluster, each) for each in mirrors], started=started)
     return write_reports([check_one(kube, cluster)], fail_on, print_json, started=started)
+
+
+@short_time_limits()
+def _check_only_mirrors(kube: Kube, cluster: str) -> list[Finding]:
+    """Check the pulled mirrors of another site's cluster. A pushed one must not make a lost cluster look healthy."""
+    declarations = read_declarations(kube)
+    if cluster in declarations.missing([]):
+        return []
+    findings = check_mirrors(
+        absent_cluster(declarations, kube.namespace, cluster), catalog_or_error(), only_pulled=True
+    )
+    for finding in findings:
+        log_finding(cluster, finding)
+    return findings
 
 
 @short_time_limits()

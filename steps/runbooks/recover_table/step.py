@@ -14,6 +14,7 @@ from dataclasses import replace as replaced
 
 import click
 
+from steps.backups._mirror.location import LocationOptions
 from steps.backups.binlogs.impact.checks import TransactionRefused
 from steps.backups.binlogs.impact.partial import narrowed
 from steps.backups.binlogs.replay.plan import NotArchivedYet, RecoveryPlan, RecoveryTarget
@@ -84,7 +85,7 @@ replace_option = option(
 
 
 @dataclass(frozen=True, kw_only=True)
-class _Target(RecoveryOptions, RunOptions):
+class _Target(LocationOptions, RecoveryOptions, RunOptions):
     def target(self) -> RecoveryTarget:
         if (target := parse_target(self.until, self.until_gtid, self.before_gtid, self.skip_gtid)) is None:
             raise BadParameters(
@@ -159,8 +160,8 @@ def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutpu
         raise Refused.because(reasons)
     live = find_primary(kube, options.cluster)
     go = not options.dry_run
-    with closing(Bucket.from_environment(connections=16)) as bucket:
-        recovery = _find_plan(kube, bucket, options.cluster, options.backup, target)
+    with closing(options.location(options.namespace).open(16)) as bucket:
+        recovery = _find_plan(kube, bucket, options, options.backup, target)
         request, plan = _plan_request(bucket, live, recovery, patterns, options.replace)
         if go:
             _hold(bucket, recovery.backup.name, options.workflow)
@@ -207,12 +208,15 @@ def recover_table(options: RecoverTableOptions) -> RecoverTableOutputs:
     planned = Request.decode(options.request)
     kube = client.connect(options.namespace)
     with (
-        closing(Bucket.from_environment()) as bucket,
+        closing(options.location(options.namespace).open()) as bucket,
+        closing(Bucket.from_environment()) as own,
         fail_on_sigterm(),
         redacted_errors(),
         read_lease(bucket, planned.backup, workflow, required=False),
     ):
-        transfer = _recover_on_scratch(kube, bucket, options, planned, target)
+        transfer = _recover_on_scratch(
+            kube, bucket, TemporaryDump(own, kube.namespace, workflow), options, planned, target
+        )
 
         def swap(live: Target) -> RestoreOutputs:
             with ExitStack() as stack:
@@ -249,21 +253,24 @@ def conclude(live: Target, transfer: Transfer, restored: RestoreOutputs, replace
     return outputs
 
 
-def _find_plan(kube: Kube, bucket: Bucket, cluster: str, backup: str, target: RecoveryTarget) -> RecoveryPlan:
+def _find_plan(kube: Kube, bucket: Bucket, options: _Target, backup: str, target: RecoveryTarget) -> RecoveryPlan:
     """Plan the recovery.
 
     With `backup=latest`, a dump is preferred to a physical backup, because a dump can be loaded table by table.
     """
+    cluster, location = options.cluster, options.location(kube.namespace)
     try:
-        plan = find_plan(bucket, backup, cluster, kube.namespace, target, kube)
+        plan = find_plan(bucket, backup, cluster, location.namespace, target, kube, location=location)
     except (Temporary, NotArchivedYet):
         raise
     except StepError:
         backups = [item for item in finished_backups(bucket) if backup == item.name or item.cluster == cluster]
         if not (physical := [item.name for item in backups if item.physical]):
             raise
-        plan = find_plan(bucket, backup, cluster, kube.namespace, target, kube, physical=physical)
-    if (plan.backup.namespace, plan.backup.cluster) != (kube.namespace, cluster):
+        plan = find_plan(
+            bucket, backup, cluster, location.namespace, target, kube, physical=physical, location=location
+        )
+    if (plan.backup.namespace, plan.backup.cluster) != (location.namespace, cluster):
         owner = f"{plan.backup.namespace}/{plan.backup.cluster}"
         raise BadParameters(f"{backup} is a backup of {owner}, not of {cluster}. Omit `backup`, or run `restore`.")
     return plan
@@ -296,16 +303,21 @@ def _check_request(kube: Kube, options: RecoverTableOptions, request: Request) -
 
 
 def _recover_on_scratch(
-    kube: Kube, bucket: Bucket, options: RecoverTableOptions, request: Request, target: RecoveryTarget
+    kube: Kube,
+    bucket: Bucket,
+    dump: TemporaryDump,
+    options: RecoverTableOptions,
+    request: Request,
+    target: RecoveryTarget,
 ) -> Transfer:
     cluster, workflow = options.cluster, options.workflow
-    dump = TemporaryDump(bucket, kube.namespace, workflow)
     if not (dumped := dump.is_complete()):
         _check_request(kube, options, request)
     _record(kube, cluster, workflow)
-    plan = request.applied_to(_find_plan(kube, bucket, cluster, request.backup, target))
+    plan = request.applied_to(_find_plan(kube, bucket, options, request.backup, target))
     source = S3Source(bucket, backup_prefix(request.backup))
     verification = scratch_request(kube, cluster, workflow, plan.backup, source)
+    verification = verification.reading_from(options.location(kube.namespace))
     name = verification.scratch
     if plan.backup.physical:
         provide_server(kube, verification, workflow)

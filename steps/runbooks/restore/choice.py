@@ -13,7 +13,6 @@ from steps.backups.dump_format.metadata import RestorePlan, read_plan
 from steps.backups.loading.stored_request import Parameters
 from steps.backups.physical.seeding.choice import check_same_backup
 from steps.backups.recovery.target import find_plan, parse_target
-from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.policy import approved_plan, protection
 from steps.orchestration.frame.change import AWAITS_APPROVAL, Plan
@@ -49,14 +48,15 @@ class BackupChoice(Generic[Options]):
         self.recovery: RecoveryPlan | None = None
         self.workflow = os.environ.get("TIPHYS_WORKFLOW", "")
         self.kube = client.connect(options.namespace)
-        self.bucket = Bucket.from_environment(connections=connections)
+        self.location = options.location(options.namespace)
+        self.bucket = self.location.open(connections)
         self.resource = self.kube.find_cluster(self.cluster)
         self.asks = not options.dry_run and protection.asks_for_approval(options.namespace, self.cluster)
         self.is_read_only = options.dry_run or self.asks
 
     def continue_clone(self, begun: str) -> None:
         """Choose the physical backup that the cluster has begun to restore, unless the options name another one."""
-        check_same_backup(self.bucket, self.cluster, begun, self.backup, (self.options.namespace, self.options.origin))
+        check_same_backup(self.bucket, self.cluster, begun, self.backup, (self.location.namespace, self.options.origin))
         self.backup = begun
 
     def _new_cluster_arguments(self) -> Parameters:
@@ -69,10 +69,19 @@ class BackupChoice(Generic[Options]):
     def plan_recovery(self, physical: Collection[str], parameters: Parameters | None = None) -> None:
         """Choose the binlogs and their backup, if the options have a recovery target. See `find_plan`."""
         if target := self.recovery_target:
-            origin, namespace = self.options.origin, self.options.namespace
+            origin, namespace = self.options.origin, self.location.namespace
             parameters = {**self._new_cluster_arguments(), **(parameters or {})}
             self.recovery = find_plan(
-                self.bucket, self.backup, origin, namespace, target, self.kube, self.cluster, physical, parameters
+                self.bucket,
+                self.backup,
+                origin,
+                namespace,
+                target,
+                self.kube,
+                self.cluster,
+                physical,
+                parameters,
+                self.location,
             )
             self.backup = self.recovery.backup.name
 
@@ -87,6 +96,7 @@ class BackupChoice(Generic[Options]):
             from_cluster=self.options.from_cluster,
             schemas=self.options.schemas,
             tables=self.options.tables,
+            from_namespace=self.options.from_namespace,
         )
 
     @cached_property

@@ -26,7 +26,6 @@ from steps.backups.recovery.uncertain_accounts import LiveValue
 from steps.clients.kube.api import Object
 from steps.clients.mysql.option_file import same_value, settings_of
 from steps.clients.mysql.prepared_xa import announce_prepared
-from steps.clients.s3.bucket import Bucket
 from steps.cluster import client, tls
 from steps.cluster.resource import Cluster
 from steps.cluster.restores.recovery import RecoveryState, read_recovery
@@ -55,7 +54,7 @@ def clone_backup(options: NewClusterOptions) -> None:
     cluster, backup = options.cluster, options.backup
     kube, run = client.connect(options.namespace), os.environ.get("TIPHYS_WORKFLOW", "")
     with (
-        closing(Bucket.from_environment(connections=16)) as bucket,
+        closing(options.location(options.namespace).open(16)) as bucket,
         fail_on_sigterm(),
         read_lease(bucket, backup, run, required=False),
     ):

@@ -10,7 +10,6 @@ from steps.backups.like import LIKE_ANNOTATION, SERVERS_ANNOTATION, earlier_copy
 from steps.backups.loading.stored_request import mark_new_cluster
 from steps.backups.loading.time_zone import defer_time_zone
 from steps.clients.mysql.option_file import settings_of
-from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.operator.old_volumes import describe_old_data, leftover_claims
@@ -50,7 +49,7 @@ def create_copy(options: NewClusterOptions) -> None:
         earlier_copy(existing)
         log("cluster-unchanged", cluster=cluster)
         return
-    with closing(Bucket.from_environment(connections=4)) as bucket:
+    with closing(options.location(options.namespace).open(4)) as bucket:
         found = request.resolve(
             kube, bucket, cluster=cluster, backup=options.backup, from_cluster=None, schemas=None, tables=None
         )

@@ -140,7 +140,8 @@ def _choose(choice: BackupChoice[FindBackupOptions], new: NewCluster, parameters
         choice.continue_clone(begun)
     elif existing and choice.backup == "latest":
         choice.backup = request.first_choice(request.current_primary(choice.kube, existing), existing, parameters)
-    candidates = [] if is_foreign(choice.backup) else new.candidates(choice.backup, choice.options.origin)
+    source = choice.options.origin, choice.location.namespace
+    candidates = [] if is_foreign(choice.backup) else new.candidates(choice.backup, *source)
     physical = [item.name for item in candidates if item.physical]
     choice.plan_recovery(physical, parameters)
     if physical and not choice.recovery:

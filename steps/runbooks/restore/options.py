@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 import click
 
+from steps.backups._mirror.location import LocationOptions
 from steps.backups.like import like as like_option
 from steps.backups.loading.stored_request import parameters_of
 from steps.backups.recovery.target import RecoveryOptions
@@ -16,12 +17,12 @@ from steps.runbooks.restore import request
 
 _STORED = (
     *("backup", "from_cluster", "schemas", "tables", "until", "until_gtid", "before_gtid", "skip_gtid"),
-    *("invisible_key", "accept_missing", "like", "keep_events_disabled"),
+    *("invisible_key", "accept_missing", "like", "keep_events_disabled", "from_bucket", "from_namespace"),
 )
 
 
 @dataclass(frozen=True, kw_only=True)
-class BackupSelection(RecoveryOptions):
+class BackupSelection(LocationOptions, RecoveryOptions):
     """The options that find-backup and restore have in common."""
 
     backup: str = option_field(request.backup)
@@ -46,7 +47,7 @@ class BackupSelection(RecoveryOptions):
 
 
 @dataclass(frozen=True, kw_only=True)
-class NewClusterOptions(TargetOptions):
+class NewClusterOptions(LocationOptions, TargetOptions):
     """The options of clone-backup and create-copy."""
 
     backup: str = option_field(request.backup)

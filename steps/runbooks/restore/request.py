@@ -154,6 +154,7 @@ def resolve(
     from_cluster: str | None,
     schemas: str | None,
     tables: str | None,
+    from_namespace: str | None = None,
 ) -> RestoreRequest:
     """Locate a backup and parse the selection of schemas and tables.
 
@@ -165,7 +166,7 @@ def resolve(
     if is_foreign(backup):
         source = find_foreign(kube, bucket, backup)
     else:
-        source = find_backup(bucket, backup, from_cluster or cluster, kube.namespace, intact=True)
+        source = find_backup(bucket, backup, from_cluster or cluster, from_namespace or kube.namespace, intact=True)
     folder = source.prefix.rstrip("/").rpartition("/")[2]
     ours = source.place == S3Source(bucket, backup_prefix(folder)).place
     if not (ours and _is_partial(bucket, folder)):

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from contextlib import nullcontext, suppress
+from contextlib import closing, nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -32,13 +32,15 @@ from steps.backups.loading.time_zone import apply_time_zone, deferred_time_zone
 from steps.backups.loading.unlogged import IsAlone, never_alone
 from steps.backups.physical.seeding.choice import FINISHED_ANNOTATION, unfinished_backup
 from steps.backups.recovery.run import begun_backup, recover
+from steps.clients.s3._time_limits import short_time_limits
+from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import CLUSTERS
 from steps.cluster.join_guard_event import update_guard_events
 from steps.cluster.migration.record import require_no_move
 from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST, SCRATCH_LABEL
 from steps.core.declare import option_field, step
 from steps.core.documents import lookup
-from steps.core.errors import BadParameters, Incomplete, Refused, Temporary
+from steps.core.errors import BadParameters, Incomplete, Refused, StepError, Temporary
 from steps.core.termination import fail_on_sigterm
 from steps.orchestration.frame.change import Plan
 from steps.runbooks.restore import request
@@ -153,7 +155,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         servers = self.options.grow_to if self.create else 1
         if self.options.like and servers == DEFAULT_REQUEST.servers:
             servers = planned_servers(self.kube.cluster(self.cluster)) or servers
-        is_alone = LoneServer(self.kube, self.cluster, self.bucket).is_alone if servers > 1 else never_alone
+        is_alone = self._alone_check() if servers > 1 else never_alone
         if self.cloned and self.resource:
             outputs = self._replay(partial(finish_clone, cluster=self.resource), never_alone)
         elif self.recovery:
@@ -175,6 +177,14 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         if self.create:
             update_guard_events(self.kube, self.cluster)
         return conclude(self.kube, self.cluster, self.primary(), outputs, is_new=self.create)
+
+    def _alone_check(self) -> IsAlone:
+        """The new cluster's own backups are in the installation's bucket, which may be the one that was lost."""
+        if not self.location.parameters:
+            return LoneServer(self.kube, self.cluster, self.bucket).is_alone
+        with suppress(StepError), short_time_limits(), closing(Bucket.from_environment()) as own:
+            return LoneServer(self.kube, self.cluster, own).is_alone
+        return never_alone
 
     def _load(self, is_alone: IsAlone) -> RestoreOutputs:
         options, found = self.options, self.found
@@ -211,14 +221,15 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
     def _replay(self, function: Callable[..., RestoreOutputs], is_alone: IsAlone) -> RestoreOutputs:
         """Call `recover` or `finish_clone` on the primary, with the arguments that they have in common."""
         plan = self.recovery
+        local = None if plan and self.location.is_of_another_site(plan.backup) else plan
         work = partial(
             function,
             plan=plan,
             workflow=self.workflow,
             accept_missing=self.options.accept_missing,
             keep_events_disabled=self.options.keep_events_disabled,
-            later_settings=restrictive_settings(self.kube, plan) if plan else {},
-            live_settings=live_settings(self.kube, plan) if plan else None,
+            later_settings=restrictive_settings(self.kube, local) if local else {},
+            live_settings=live_settings(self.kube, local) if local else None,
         )
         with fail_on_sigterm(), self.lease(self.bucket, self.backup, self.workflow):
             outputs = on_primary(self.kube, self.cluster, work, is_alone)

@@ -14,6 +14,7 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import OVER, instance_labels
 from steps.cluster.client import Kube
+from steps.cluster.policy._mirror import MIRROR
 from steps.cluster.resource import Cluster
 from steps.cluster.waiting import is_being_created
 from steps.core.errors import BadParameters
@@ -40,9 +41,10 @@ GUARD_LIFETIME = timedelta(hours=1)
 """Age at which a join guard is replaced. It writes no sign of life, so its node may have failed unnoticed."""
 
 
-def live_runs(kube: Kube) -> list[Object]:
+def live_runs(kube: Kube, selector: str = "") -> list[Object]:
     """Return the namespace's runs that have not finished."""
-    return [run for run in kube.all("workflows", "workflows.argoproj.io/completed!=true") if _is_live(run)]
+    labels = ",".join(filter(None, ["workflows.argoproj.io/completed!=true", selector]))
+    return [run for run in kube.all("workflows", labels) if _is_live(run)]
 
 
 class ClusterRuns:
@@ -90,7 +92,26 @@ class ClusterRuns:
         except BadParameters:
             self._keep_running(template, self._new_run(template, Cluster(metadata={"name": self.name})))
             raise
-        for run in self._running(ARCHIVE):
+        self._replace_outdated(template, wanted)
+
+    def ensure_mirror(self, template: Object) -> None:
+        """Ensure that the declared mirror is running. If its annotation is invalid, a running one is left as it is."""
+        wanted = self._new_run(template, self.cluster)
+        _check_arguments(wanted, self._kube.namespace)
+        self._replace_outdated(template, wanted)
+
+    def remove_mirror(self) -> None:
+        for run in self._running(MIRROR):
+            self._remove(run, "the mirror is no longer declared")
+
+    def remove_silent_mirror(self, reported: datetime | None) -> None:
+        for run in self._running(MIRROR):
+            silence = self._now - max(reported or _created(run), _created(run))
+            if silence > MAX_SILENCE:
+                self._remove(run, f"it has written nothing for {silence.total_seconds():.0f} s")
+
+    def _replace_outdated(self, template: Object, wanted: Object) -> None:
+        for run in self._running(name_of(template)):
             scheduled = (run["metadata"].get("labels") or {}).get(TRIGGER_LABEL) == "schedule"
             if scheduled and arguments_of(run) != arguments_of(wanted):
                 self._remove(run, "the cluster's annotation has changed")
@@ -177,10 +198,11 @@ class ClusterRuns:
 
 def _check_arguments(run: Object, namespace: str) -> None:
     options = [f"--{name}={value}" for name, value in {**arguments_of(run), "namespace": namespace}.items()]
+    step = template_of(run)
     try:
-        find_step(ARCHIVE).make_context(ARCHIVE, options)
+        find_step(step).make_context(step, options)
     except click.UsageError as error:
-        raise BadParameters(f"correct its annotation tiphys.dev/{ARCHIVE}: {error.format_message()}") from error
+        raise BadParameters(f"correct its annotation tiphys.dev/{step}: {error.format_message()}") from error
 
 
 def _is_live(run: Object) -> bool:

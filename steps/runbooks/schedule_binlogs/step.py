@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from steps.backups.catalog.listing import finished_backups
@@ -18,8 +18,10 @@ from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
+from steps.orchestration.schedules._mirrors import select_mirrors
 from steps.orchestration.schedules.idle import set_idle
 from steps.orchestration.schedules.start import ARCHIVE, GUARD, ScheduleProblem, select_clusters
+from steps.runbooks.schedule_binlogs._mirrors import reconcile_mirrors
 from steps.runbooks.schedule_binlogs.runs import ClusterRuns, live_runs
 
 
@@ -38,6 +40,12 @@ class ScheduleBinlogsOutputs:
         "Number of archives that forked in the last hour or have had no backup since a fork.", is_global=True, default=0
     )
     clusters: int = parameter("Number of clusters that archive binlogs.", is_global=True, default=0)
+    failing_mirrors: int = parameter(
+        "Number of declared mirrors that are behind, have stopped or have a damaged source.", is_global=True, default=0
+    )
+    mirror_lag_seconds: float = parameter(
+        "Largest age of the time to which a declared mirror can recover, in seconds.", is_global=True, default=0
+    )
 
 
 @step("schedule-binlogs")
@@ -47,7 +55,8 @@ def schedule_binlogs(namespace: str) -> ScheduleBinlogsOutputs:
 
     The archiver's parameters, such as max-lag-seconds=30, come from the cluster's annotation
     tiphys.dev/archive-binlogs. The step also starts a backup if the archive has no base backup, or if a gap or fork
-    in the binlogs is newer than every backup. Clusters labelled tiphys.dev/join-guard: "on" get a join guard.
+    in the binlogs is newer than every backup. Clusters labelled tiphys.dev/join-guard: "on" get a join guard, and
+    those with the annotation tiphys.dev/mirror-backups get a mirror.
     """
     return reconcile(client.connect(namespace), datetime.now(UTC))
 
@@ -58,9 +67,19 @@ def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:
     Raises:
         ScheduleProblem: Reconciliation failed for a cluster. The other clusters were still processed.
     """
+    outputs, problems = _reconcile_archivers(kube, now)
+    mirrors = reconcile_mirrors(kube, now)
+    runs = " ".join([*outputs.runs.split(), *mirrors.started])
+    outputs = replace(outputs, runs=runs, failing_mirrors=mirrors.failing, mirror_lag_seconds=mirrors.lag_seconds)
+    if problems or mirrors.problems:
+        raise ScheduleProblem(" ".join([*problems, *mirrors.problems]), outputs=outputs)
+    return outputs
+
+
+def _reconcile_archivers(kube: Kube, now: datetime) -> tuple[ScheduleBinlogsOutputs, list[str]]:
     resources, problems = select_clusters(kube, BINLOGS_LABEL)
     guarded, guards = select_clusters(kube, JOIN_GUARD)[0], list[str]()
-    set_idle(kube, idle=not (resources or guarded))
+    set_idle(kube, idle=not (resources or guarded or select_mirrors(kube)))
     live = live_runs(kube) if resources or guarded else []
     for resource in guarded:
         runs = ClusterRuns(kube, resource, live, now)
@@ -70,9 +89,7 @@ def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:
             runs.ensure_guard(kube.get("workflowtemplates", GUARD))
         guards += runs.started
     if not resources:
-        if problems:
-            raise ScheduleProblem(" ".join(problems), outputs=_outputs([], [], now, guards))
-        return _outputs([], [], now, guards)
+        return _outputs([], [], now, guards), problems
     template = kube.get("workflowtemplates", ARCHIVE)
     clusters, statuses = list[ClusterRuns](), list[BinlogStatus]()
     for resource in resources:
@@ -92,10 +109,7 @@ def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:
                     statuses.append(status)
                     runs.remove_silent_archivers(status)
                     runs.ensure_backup(status)
-    outputs = _outputs(clusters, statuses, now, guards)
-    if problems:
-        raise ScheduleProblem(" ".join(problems), outputs=outputs)
-    return outputs
+    return _outputs(clusters, statuses, now, guards), problems
 
 
 @contextmanager

@@ -33,6 +33,7 @@ from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
 from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL
+from steps.orchestration.schedules._mirrors import mirror_verification, select_mirrors
 from steps.orchestration.schedules.start import (
     BACKUP,
     COMPARE,
@@ -95,7 +96,8 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
     kube = client.connect(namespace)
     label = OPT_IN[template]
     clusters, declaration_problems = select_clusters(kube, label, for_pruning=template == PRUNE)
-    if not clusters:
+    mirrored = select_mirrors(kube) if template == VERIFY else []
+    if not (clusters or mirrored):
         if declaration_problems:
             raise ScheduleProblem(" ".join(declaration_problems), outputs=StartForClustersOutputs(0, 0, ""))
         log("opt-in-missing", label=f'{label}: "on"', namespace=namespace)
@@ -103,7 +105,10 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
     manifest = kube.get("workflowtemplates", template)
     day = scheduled_day(kube.find("workflows", workflow))
     problems, names, created, all_temporary = list[str](), list[str](), 0, True
-    for cluster, build in product(clusters, (new_workflow, weekly_workflow)):
+    for cluster, build in [
+        *product(clusters, (new_workflow, weekly_workflow)),
+        *product(mirrored, [mirror_verification]),
+    ]:
         try:
             wanted = build(manifest, cluster, day)
             if template == BACKUP and build is new_workflow and schedule_of(cluster):

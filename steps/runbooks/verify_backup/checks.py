@@ -21,7 +21,6 @@ from steps.backups.loading.rows import Target
 from steps.backups.loading.strict_mode import definitions_of, lenient_tables
 from steps.backups.scratch.records import CHECKS, DataResult, VerificationRequest, load_record, now
 from steps.clients.mysql.connection import query
-from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
 from steps.cluster.credentials import root_credentials
 from steps.core.declare import artifact, step
@@ -47,7 +46,7 @@ def verify_checks(namespace: str, order: Path) -> VerifyChecksOutputs:
     request = load_record(VerificationRequest, order)
     kube = client.connect(namespace)
     credentials = root_credentials(kube, kube.cluster(request.scratch))
-    with closing(Bucket.from_environment(connections=request.parallel + 8)) as bucket:
+    with closing(request.location.open(request.parallel + 8)) as bucket:
         target = Target(wait_for_primary(kube, request.scratch, credentials), credentials)
         with read_lease(bucket, request.backup, request.run, lingers=True):
             result = check_data(request, S3Source(bucket, backup_prefix(request.backup)), target)

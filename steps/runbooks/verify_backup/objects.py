@@ -47,7 +47,7 @@ def verify_objects(order: Path) -> VerifyObjectsOutputs:
         result = ObjectsResult(0, 0, 0.0, (Damage(MANIFEST, request.problem),))
     else:
         with (
-            closing(Bucket.from_environment(connections=request.parallel + 4)) as bucket,
+            closing(request.location.open(request.parallel + 4)) as bucket,
             read_lease(bucket, request.backup, request.run, lingers=True),
         ):
             manifest = Manifest.parse(bucket.get(backup_prefix(request.backup) + MANIFEST), physical=True)
@@ -72,7 +72,8 @@ def _with_base(own: ObjectsResult, bucket: Bucket, base: BaseReference, request:
         return replace(own, damaged=(*own.damaged, Damage(f"the base {base.name}", "is missing, damaged or replaced")))
     found = check_objects(bucket, folder, manifest, request.parallel)
     if found.damaged:
-        record_damage(bucket, base.name, request.namespace, request.run)
+        with closing(Bucket.from_environment()) as home:
+            record_damage(request.location.verdict_store(home, bucket), base.name, request.namespace, request.run)
     damaged = (*own.damaged, *(Damage(f"{each.what} of the base {base.name}", each.why) for each in found.damaged))
     seconds = round(own.seconds + found.seconds, 3)
     return replace(own, files=own.files + found.files, bytes=own.bytes + found.bytes, seconds=seconds, damaged=damaged)

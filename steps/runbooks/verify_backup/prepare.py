@@ -15,6 +15,7 @@ from pathlib import Path
 
 import click
 
+from steps.backups._mirror.location import Location, LocationOptions
 from steps.backups.binlogs.archive.documents import FOLDER
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import find_backup
@@ -53,7 +54,7 @@ class VerifyPrepareOutputs:
 
 
 @dataclass(frozen=True, kw_only=True)
-class VerifyPrepareOptions(TargetOptions):
+class VerifyPrepareOptions(LocationOptions, TargetOptions):
     backup: str = option_field(
         type=OBJECT_NAME, default="latest", help="Name of the backup, or latest for the cluster's newest backup."
     )
@@ -120,8 +121,9 @@ def verify_prepare(options: VerifyPrepareOptions) -> VerifyPrepareOutputs:
     budgets = [None if text is None else parse_duration(text) for text in (options.max_rto, options.max_age)]
     queries_from, user_queries = ("", []) if options.mode == "objects" else read_queries(kube, cluster, options.queries)
     run = os.environ.get("TIPHYS_WORKFLOW") or f"by-hand-{os.getpid()}"
-    with closing(Bucket.from_environment(connections=4)) as bucket:
-        source = find_backup(bucket, options.backup, cluster, namespace, physical=True)
+    location = options.location(namespace)
+    with closing(location.open(4)) as bucket:
+        source = find_backup(bucket, options.backup, cluster, location.namespace, physical=True)
         name = source.prefix.rstrip("/").rpartition("/")[2]
         request = VerificationRequest(
             run=run,
@@ -141,11 +143,11 @@ def verify_prepare(options: VerifyPrepareOptions) -> VerifyPrepareOutputs:
             max_age=budgets[1],
             queries_from=queries_from,
             questions=tuple(user_queries),
-            binlogs=options.mode == "full" and has_archive(kube, bucket, cluster),
+            binlogs=options.mode == "full" and _has_archive(kube, bucket, cluster, location),
             compare=options.compare,
             compare_server=options.compare_server or "",
             rate_limit=options.rate_limit,
-        )
+        ).reading_from(location)
         # Keep the backup's read lease after this step ends, so that the backup cannot be pruned between steps.
         with read_lease(bucket, name, run, lingers=True):
             request = with_manifest(
@@ -179,6 +181,12 @@ def check_comparison(cluster: str, mode: str, compare: str, server: str | None, 
             f"compare-server={server} is not a server of {cluster}. Specify primary, secondary, or a pod such as "
             f"{cluster}-1."
         )
+
+
+def _has_archive(kube: Kube, bucket: Bucket, cluster: str, location: Location) -> bool:
+    if location.parameters:
+        return bool(bucket.folders(f"{FOLDER}/{location.namespace}/{cluster}/"))
+    return has_archive(kube, bucket, cluster)
 
 
 def has_archive(kube: Kube, bucket: Bucket, cluster: str) -> bool:

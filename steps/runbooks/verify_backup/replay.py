@@ -52,7 +52,7 @@ def verify_replay(namespace: str, order: Path) -> VerifyReplayOutputs:
     credentials = root_credentials(kube, kube.cluster(request.scratch))
     scratch = Target(wait_for_primary(kube, request.scratch, credentials), credentials)
     options = CompareOptions(server=request.compare_server, parallel=request.parallel, rate_limit=request.rate_limit)
-    with closing(Bucket.from_environment()) as bucket, read_lease(bucket, request.backup, request.run, lingers=True):
+    with closing(request.location.open()) as bucket, read_lease(bucket, request.backup, request.run, lingers=True):
         backup = next((candidate for candidate in finished_backups(bucket) if candidate.name == request.backup), None)
         if backup is None:
             raise StepError(f"Backup {request.backup} was deleted during its verification. Verify a different backup.")

@@ -29,7 +29,7 @@ from steps.backups.scratch.records import (
 )
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client
-from steps.core.advice import offer
+from steps.core.advice import manual, offer
 from steps.core.declare import artifact, option, parameter, step
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
@@ -150,15 +150,16 @@ def publish(bucket: Bucket, place: str, result: Result, folder: Path) -> VerifyR
     order = result.order
     if result.sound is False or (order.max_age is not None and order.age_seconds > order.max_age):
         problem = "failed its verification" if result.sound is False else "is older than max-age"
-        offer(submit("backup", f"{order.backup} {problem}, so a new backup is needed.", cluster=order.cluster))
+        reason = f"{order.backup} {problem}, so a new backup is needed."
+        elsewhere = manual(f"Back up {order.cluster} at its own site, and check that the mirror copies it.", reason)
+        offer(elsewhere if order.location.parameters else submit("backup", reason, cluster=order.cluster))
     if result.outcome is not Outcome.PASS:
         offer(read_report(order.run, order.namespace, f"The verdict for {order.backup} is {result.outcome}."))
-    if result.outcome in (Outcome.PASS, Outcome.FAIL):
-        key = f"{VERIFICATIONS}/{result.order.backup}/{result.order.run}.json"
-        bucket.put(key, json.dumps(summary(result, report), indent=1).encode())
-        log("verdict-stored", key=key)
-    # Release the read lease that `verify-prepare` took to protect the backup from pruning.
-    bucket.delete(f"{leases.FOLDER}/{result.order.backup}/{result.order.run}.lingers")
+    if order.location.parameters:
+        with closing(order.location.open()) as backups:
+            _store_verdict(order.location.verdict_store(bucket, backups), result, report)
+    else:
+        _store_verdict(bucket, result, report)
     return VerifyReportOutputs(
         result.outcome.value,
         result.rto_seconds,
@@ -170,6 +171,15 @@ def publish(bucket: Bucket, place: str, result: Result, folder: Path) -> VerifyR
         comparison=result.comparison.status,
         comparison_detail=result.comparison.detail,
     )
+
+
+def _store_verdict(bucket: Bucket, result: Result, report: str) -> None:
+    if result.outcome in (Outcome.PASS, Outcome.FAIL):
+        key = f"{VERIFICATIONS}/{result.order.backup}/{result.order.run}.json"
+        bucket.put(key, json.dumps(summary(result, report), indent=1).encode())
+        log("verdict-stored", key=key)
+    # Release the read lease that `verify-prepare` took to protect the backup from pruning.
+    bucket.delete(f"{leases.FOLDER}/{result.order.backup}/{result.order.run}.lingers")
 
 
 def summary(result: Result, report: str) -> dict[str, Any]:

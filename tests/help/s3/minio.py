@@ -40,6 +40,21 @@ class Minio:
         [policy] = re.findall(r"```json\n(.*?)```", DOCS.read_text(), re.DOTALL)
         self._add_user(name, policy.replace("BUCKET", "shared").replace("PREFIX", name))
 
+    def add_mirror_users(self, source, mirror):
+        """Create the users `puller` and `pusher` with the policies from the manual."""
+        pull, push = re.findall(r"```json\n(.*?)```", DOCS.with_name("disaster-recovery.md").read_text(), re.DOTALL)
+        self._add_user("puller", pull.replace("BUCKET", source))
+        self._add_user("pusher", push.replace("BUCKET", mirror))
+
+    def secret_values(self, user, bucket):
+        return {
+            "endpoint": self.url,
+            "region": "us-east-1",
+            "bucket": bucket,
+            "accessKey": user,
+            "secretKey": f"{user}-secret",
+        }
+
     def _add_user(self, name, policy):
         path = self.folder / f"{name}.json"
         path.write_text(policy)

@@ -1,5 +1,6 @@
 """Writes generated binlog events to an archive in a real bucket, using the archiver's `PieceWriter`."""
 
+import hashlib
 import os
 import struct
 import uuid
@@ -9,7 +10,7 @@ from zlib import crc32
 from steps.backups.binlogs.archive.documents import History, Piece, Status
 from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.binlogs.archive.piece_file import PieceWriter
-from steps.backups.catalog.manifest import Manifest
+from steps.backups.catalog.manifest import File, Manifest
 from steps.clients.mysql.binlog.events import FORMAT_DESCRIPTION, GTID, HEADER, Event, Transaction
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.core.timestamps import EPOCH
@@ -60,7 +61,7 @@ class GeneratedArchive:
         self.archive.save_status(status)
         return self
 
-    def back_up(self, number, owner=""):
+    def back_up(self, number, owner="", files=None, **fields):
         """Store the manifest of a backup that contains the transactions of all archive files up to `number`.
 
         Return the backup's name.
@@ -69,6 +70,12 @@ class GeneratedArchive:
         name, gtids = f"{cluster}-{time:%Y%m%d-%H%M%S}", str(self.gtids(0, number))
         source = {"cluster": cluster, "namespace": "tiphys", "server": "s", "pod": "p", "server_version": "9.7.4"}
         times = dict.fromkeys(("begin", "end"), time.isoformat())
-        manifest = Manifest(name=name, gtid_executed=gtids, tables={}, files={}, owner=owner, **times, **source)
+        entries = {}
+        for file, content in (files or {}).items():
+            self.bucket.put(f"backups/{name}/{file}", content)
+            entries[file] = File(len(content), hashlib.sha256(content).hexdigest())
+        manifest = Manifest(
+            name=name, gtid_executed=gtids, tables={}, files=entries, owner=owner, **fields, **times, **source
+        )
         self.bucket.put(f"backups/{name}/tiphys.json", manifest.dump())
         return name

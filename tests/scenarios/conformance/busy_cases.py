@@ -31,6 +31,7 @@ SEEDS_FOR_ALL_CASES = 20
 WITHOUT_MYSQL = {
     "dispatch-alerts",
     "dispatch-failure",
+    "mirror-backups",
     "notify-test",
     "prune-backups",
     "start-for-clusters",

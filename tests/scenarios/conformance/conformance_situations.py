@@ -15,6 +15,7 @@ from tests.help.local.apiserver import object_of
 from tests.help.local.damage import crash
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.moving_shop import open_shop, repeating, secret_of, source_server, sql
+from tests.help.s3.second_bucket import local_second_bucket
 from tests.help.scenarios.platform_run import UNSYNCED, wait_for
 from tests.help.scenarios.shop_writers import connect
 from tests.scenarios.conformance.conformance_cluster import LEAKED_SESSIONS, Subject
@@ -139,6 +140,11 @@ def cut_over(subject, cleanup):
     return Situation({}, is_open, reverts=False, subject=new)
 
 
+def mirror_backups(subject, cleanup):
+    back_up(subject)
+    return Situation({"to-bucket": cleanup.enter_context(local_second_bucket(subject.kube))})
+
+
 def prune_backups(subject, _):
     back_up(subject)
     back_up(subject)
@@ -250,6 +256,7 @@ SITUATIONS = {
     "import-sql": import_sql,
     "end-sessions": end_sessions,
     "migrate-in": migrate_in,
+    "mirror-backups": mirror_backups,
     "node-drain-drill": lambda *_: Situation({"hold-seconds": 1, **QUICK_DRILL}),
     "prune-backups": prune_backups,
     "purge-binlogs": purge_binlogs,

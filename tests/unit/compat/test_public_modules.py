@@ -6,7 +6,10 @@ from tests.help.record_api import public_modules
 NEW_PUBLIC_MODULES: set[str] = {
     "steps.runbooks.end_sessions",
     "steps.runbooks.end_sessions.runbook",
+    "steps.runbooks.mirror_backups",
+    "steps.runbooks.mirror_backups.runbook",
     "workflows.end_sessions",
+    "workflows.mirror_backups",
 }
 """The modules that are public on purpose, and that no release has recorded yet."""
 

@@ -23,6 +23,7 @@ rules:
       - archive-binlogs
       - compare-members
       - guard-joins
+      - mirror-backups
     resources:
       - workflowtemplates
     verbs:

@@ -163,6 +163,12 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: from-bucket
+        description: Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read. Cannot be set through a webhook.
+        value: ''
+      - name: from-namespace
+        description: Namespace of the cluster that was backed up. Without from-bucket, this selects the mirror that was pulled from that namespace, if there is one. Cannot be set through a webhook.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: restore
@@ -225,6 +231,8 @@ spec:
           - "--until-gtid={{inputs.parameters.until-gtid}}"
           - "--before-gtid={{inputs.parameters.before-gtid}}"
           - "--skip-gtid={{inputs.parameters.skip-gtid}}"
+          - "--from-bucket={{inputs.parameters.from-bucket}}"
+          - "--from-namespace={{inputs.parameters.from-namespace}}"
           - "--backup={{inputs.parameters.backup}}"
           - "--from-cluster={{inputs.parameters.from-cluster}}"
           - "--schemas={{inputs.parameters.schemas}}"
@@ -408,6 +416,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: from-cluster
           - name: schemas
@@ -532,6 +542,8 @@ spec:
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
+          - "--from-bucket={{inputs.parameters.from-bucket}}"
+          - "--from-namespace={{inputs.parameters.from-namespace}}"
           - "--backup={{inputs.parameters.backup}}"
           - "--like={{inputs.parameters.like}}"
           - "--servers={{inputs.parameters.servers}}"
@@ -707,6 +719,8 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: like
           - name: servers
@@ -761,6 +775,8 @@ spec:
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
+          - "--from-bucket={{inputs.parameters.from-bucket}}"
+          - "--from-namespace={{inputs.parameters.from-namespace}}"
           - "--backup={{inputs.parameters.backup}}"
           - "--like={{inputs.parameters.like}}"
           - "--servers={{inputs.parameters.servers}}"
@@ -936,6 +952,8 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: like
           - name: servers
@@ -1163,6 +1181,8 @@ spec:
           - "--until-gtid={{inputs.parameters.until-gtid}}"
           - "--before-gtid={{inputs.parameters.before-gtid}}"
           - "--skip-gtid={{inputs.parameters.skip-gtid}}"
+          - "--from-bucket={{inputs.parameters.from-bucket}}"
+          - "--from-namespace={{inputs.parameters.from-namespace}}"
           - "--backup={{inputs.parameters.backup}}"
           - "--from-cluster={{inputs.parameters.from-cluster}}"
           - "--schemas={{inputs.parameters.schemas}}"
@@ -1345,6 +1365,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: from-cluster
           - name: schemas
@@ -1574,6 +1596,10 @@ spec:
                   value: '{{workflow.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{workflow.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{workflow.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{workflow.parameters.backup}}'
                 - name: from-cluster
@@ -1759,6 +1785,10 @@ spec:
                   value: '{{workflow.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{workflow.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{workflow.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{workflow.parameters.backup}}'
                 - name: from-cluster
@@ -1799,6 +1829,10 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
+                - name: from-bucket
+                  value: '{{workflow.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{steps.find-backup.outputs.parameters.found}}'
                 - name: like
@@ -1828,6 +1862,10 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
+                - name: from-bucket
+                  value: '{{workflow.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{steps.find-backup.outputs.parameters.found}}'
                 - name: like
@@ -1896,6 +1934,10 @@ spec:
                   value: '{{workflow.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{workflow.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{workflow.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{workflow.parameters.backup}}'
                 - name: from-cluster
@@ -1948,6 +1990,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: from-cluster
           - name: schemas
@@ -1983,6 +2027,10 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
                 - name: backup
                   value: '{{inputs.parameters.backup}}'
                 - name: from-cluster
@@ -2029,6 +2077,10 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
                 - name: backup
                   value: '{{inputs.parameters.backup}}'
                 - name: from-cluster
@@ -2069,6 +2121,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: from-cluster
           - name: schemas
@@ -2106,6 +2160,10 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
                 - name: backup
                   value: '{{inputs.parameters.backup}}'
                 - name: from-cluster
@@ -2219,6 +2277,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: from-cluster
           - name: schemas
@@ -2262,6 +2322,10 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
                 - name: backup
                   value: '{{inputs.parameters.backup}}'
                 - name: from-cluster
@@ -2306,6 +2370,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: from-cluster
           - name: schemas
@@ -2347,6 +2413,10 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
                 - name: backup
                   value: '{{inputs.parameters.backup}}'
                 - name: from-cluster
@@ -2391,6 +2461,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: from-cluster
           - name: schemas
@@ -2432,6 +2504,10 @@ spec:
                   value: '{{inputs.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
                 - name: backup
                   value: '{{inputs.parameters.backup}}'
                 - name: from-cluster

@@ -76,6 +76,24 @@ spec:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
         when: '{{=status != '''' && (workflow.outputs?.parameters?.[''forks''] ?? '''') != ''''}}'
+      - name: tiphys_mirror_lag_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''mirror-lag-seconds''] ?? '''')}}'
+        help: Largest age of a declared mirror's data, in seconds.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''mirror-lag-seconds''] ?? '''') != ''''}}'
+      - name: tiphys_mirrors_failing
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''failing-mirrors''] ?? '''')}}'
+        help: Mirrors that are behind, stopped or have a damaged source.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''failing-mirrors''] ?? '''') != ''''}}'
       - name: tiphys_binlog_schedule_timestamp_seconds
         gauge:
           realtime: false
@@ -280,6 +298,18 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/clusters
+          - name: failing-mirrors
+            description: Number of declared mirrors that are behind, have stopped or have a damaged source.
+            globalName: failing-mirrors
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/failing-mirrors
+          - name: mirror-lag-seconds
+            description: Largest age of the time to which a declared mirror can recover, in seconds.
+            globalName: mirror-lag-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/mirror-lag-seconds
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next

@@ -70,6 +70,12 @@ spec:
       - name: rate-limit
         description: Read at most this many MB of rows per second on the live cluster, for compare=source. 0 means no limit.
         value: "0"
+      - name: from-bucket
+        description: Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read. Cannot be set through a webhook.
+        value: ''
+      - name: from-namespace
+        description: Namespace of the cluster that was backed up. Without from-bucket, this selects the mirror that was pulled from that namespace, if there is one. Cannot be set through a webhook.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: verify-backup
@@ -194,6 +200,8 @@ spec:
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
+          - "--from-bucket={{inputs.parameters.from-bucket}}"
+          - "--from-namespace={{inputs.parameters.from-namespace}}"
           - "--backup={{inputs.parameters.backup}}"
           - "--mode={{inputs.parameters.mode}}"
           - "--servers={{inputs.parameters.servers}}"
@@ -357,6 +365,8 @@ spec:
       inputs:
         parameters:
           - name: cluster
+          - name: from-bucket
+          - name: from-namespace
           - name: backup
           - name: mode
           - name: servers
@@ -1856,6 +1866,10 @@ spec:
               parameters:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
+                - name: from-bucket
+                  value: '{{workflow.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{workflow.parameters.backup}}'
                 - name: mode

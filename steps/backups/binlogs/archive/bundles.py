@@ -10,6 +10,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import re
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -63,17 +64,25 @@ def write_bundle(archive: Archive, start: int, first: int = 0) -> None:
     All of its pieces must already have been archived. Damaged pieces and pieces numbered below `first` are omitted.
     """
 
-    def entry(number: int) -> Document:
-        found: Document = {}
+    def fetch(number: int) -> Fetched | None:
+        found = None
         with suppress(DamagedArchive):
-            piece = archive.piece(number)
-            found["manifest"] = piece.stored
+            found = Fetched(piece := archive.piece(number))
             if 0 < piece.size <= BUNDLED_BYTES and _matches(piece, content := download(archive.bucket, piece)):
-                found["file"] = base64.b64encode(content).decode()
+                found = Fetched(piece, content)
         return found
 
-    entries = map_ahead(entry, range(max(start, first), start + BUNDLE_PIECES), _WRITER_THREADS)
-    content = encode({"pieces": list(filter(None, entries))})
+    fetched = map_ahead(fetch, range(max(start, first), start + BUNDLE_PIECES), _WRITER_THREADS)
+    store_bundle(archive, start, filter(None, fetched))
+
+
+def store_bundle(archive: Archive, start: int, pieces: Iterable[Fetched]) -> None:
+    """Write a bundle of pieces that the caller has read and checked."""
+
+    def entry(piece: Piece, file: bytes | None) -> Document:
+        return {"manifest": piece.stored, **({"file": base64.b64encode(file).decode()} if file else {})}
+
+    content = encode({"pieces": [entry(*each) for each in pieces]})
     archive.bucket.put(bundle_key(archive, start), zstandard.ZstdCompressor(write_checksum=True).compress(content))
 
 

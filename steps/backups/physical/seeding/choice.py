@@ -107,7 +107,7 @@ class NewCluster:
             return False
         return True
 
-    def candidates(self, backup: str, source_cluster: str) -> list[Backup]:
+    def candidates(self, backup: str, source_cluster: str, source_namespace: str = "") -> list[Backup]:
         """Return the backups that the parameter `backup` may refer to, newest first.
 
         Raises:
@@ -115,7 +115,7 @@ class NewCluster:
         """
         if backup == "latest":
             found = read_catalog(self.bucket, leftovers=False).latest(
-                source_cluster, self.kube.namespace, physical=True
+                source_cluster, source_namespace or self.kube.namespace, physical=True
             )
         else:
             try:

@@ -198,6 +198,9 @@ def binlogs() -> Iterator[History]:
         yield History(f"{name}-over").set(0, f"binlog_{name}", 2).set(END, f"binlog_{name}", 0)
         if lasts:
             yield History(f"{name}-briefly").set(END - lasts + 5 * MINUTE, f"binlog_{name}", 2)
+    summary = "2 mirrors in NS do not have a current copy of the backups."
+    yield History("mirror").set(END - 30 * MINUTE, "mirrors_failing", 2).fires("MirrorFailing", summary)
+    yield History("mirror-briefly").set(END - 25 * MINUTE, "mirrors_failing", 2)
     for clusters, minutes, age in ((1, 10, ""), (1, 20, "20m 0s"), (0, 70, ""), (0, 80, "1h 20m 0s")):
         history = History(f"binlog-schedule-{minutes}").set(0, "binlog_clusters", clusters)
         history.set(0, "binlog_schedule_timestamp_seconds", END - minutes * MINUTE)

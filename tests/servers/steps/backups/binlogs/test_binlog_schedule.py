@@ -11,6 +11,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from steps.backups._mirror.status import MirrorStatus, save_status
 from steps.backups.binlogs.archive.documents import Piece
 from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.catalog.listing import FAIL, Verification, finished_backups
@@ -27,7 +28,7 @@ from steps.runbooks.archive_binlogs.history import history_of
 from steps.runbooks.schedule_binlogs.step import reconcile
 from tests.help.backups.binlogs import Archived, purge
 from tests.help.workflows.roles import may
-from workflows import archive_binlogs, backup, guard_joins
+from workflows import archive_binlogs, backup, guard_joins, mirror_backups
 
 
 class Schedule:
@@ -71,7 +72,7 @@ def schedule(kube, bucket, monkeypatch):
     for resource in ("innodbclusters", "workflows", "workflowtemplates"):
         for item in kube.all(resource):
             kube.delete(resource, item["metadata"]["name"])
-    for module in (archive_binlogs, backup, guard_joins):
+    for module in (archive_binlogs, backup, guard_joins, mirror_backups):
         kube.create("workflowtemplates", module.build().to_dict())
     kube.create("innodbclusters", new_cluster("other", ClusterRequest(1, 0, backups="on")))
     return Schedule(kube, bucket)
@@ -215,3 +216,32 @@ def test_a_real_archive_needs_a_backup_at_first_and_after_a_gap(server, bucket):
     shop.back_up()
     assert not status().needs_backup
     shop.commit(f"DROP SCHEMA {shop.name}")
+
+
+def test_declared_mirror_is_started_replaced_and_removed(schedule):
+    [archiver] = schedule.tick()
+    schedule.annotate("mirror-backups", "to-bucket=offsite")
+    [first] = schedule.tick()
+    assert schedule.outputs.failing_mirrors == 1
+    status = MirrorStatus(name="to-offsite", written=schedule.now, until=schedule.now, max_lag_seconds=300)
+    save_status(schedule.bucket, "tiphys", schedule.name, status)
+    assert schedule.tick() == []
+    assert (schedule.outputs.failing_mirrors, schedule.outputs.mirror_lag_seconds) == (0, 60)
+
+    schedule.annotate("mirror-backups", "to-bucket=offsite keep-last=many")
+    with pytest.raises(ScheduleProblem, match="keep-last"):
+        schedule.tick()
+    assert first in schedule.runs()
+    schedule.annotate("mirror-backups", "to-bucket=offsite keep-last=5")
+    [second] = schedule.tick()
+    assert set(schedule.runs()) == {archiver, second}
+    schedule.annotate("mirror-backups", None)
+    schedule.tick()
+    assert schedule.runs() == [archiver]
+
+
+def test_silent_mirror_is_removed(schedule):
+    schedule.annotate("mirror-backups", "to-bucket=offsite")
+    archiver, _ = schedule.tick()
+    schedule.tick(minutes=11)
+    assert schedule.runs() == [archiver]

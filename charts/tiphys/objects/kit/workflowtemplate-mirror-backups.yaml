@@ -1,0 +1,420 @@
+# Rendered by `tiphys render` from the source of manifests/base; do not change this file.
+apiVersion: argoproj.io/v1alpha1
+kind: WorkflowTemplate
+metadata:
+  name: mirror-backups
+  annotations:
+    tiphys.dev/about: |
+      Keeps a second copy of a cluster's backups and binlog archive. With `to-bucket`, it pushes them to another bucket. With
+      `from-bucket`, it pulls those of another site into this installation's bucket, and needs only to read there.
+
+      Everything that the mirror lists can be restored. It never copies a deletion or overwrites backup data, and it has its
+      own retention. A run copies what is missing. To follow continuously, put the parameters into the cluster's annotation
+      `tiphys.dev/mirror-backups`, such as `to-bucket=offsite`.
+    workflows.argoproj.io/description: Copies backups and binlogs to a second bucket.
+    workflows.argoproj.io/title: Mirror backups
+  labels:
+    app.kubernetes.io/part-of: tiphys
+  namespace: '@NAMESPACE@'
+spec:
+  activeDeadlineSeconds: 315360000
+  arguments:
+    parameters:
+      - name: cluster
+        description: Cluster whose backups are copied. It need not exist here.
+      - name: to-bucket
+        description: Secret with the keys of tiphys-s3 for the bucket to push to.
+        value: ''
+      - name: from-bucket
+        description: Secret with the keys of tiphys-s3 for the bucket to pull from. Its keys need only to read.
+        value: ''
+      - name: from-namespace
+        description: Namespace of the cluster. If empty, it is that of the run.
+        value: ''
+      - name: min-age-days
+        description: Keep every backup for this many days after it has arrived. If empty, the mirror's last value applies, which is 14 at first.
+        value: ''
+      - name: keep-last
+        description: Keep this many of the newest backups. If empty, the mirror's last value applies, which is 3 at first.
+        value: ''
+      - name: keep-daily
+        description: Keep the newest backup of each of this many days. If empty, the mirror's last value applies, which is 7 at first.
+        value: ''
+      - name: keep-weekly
+        description: Keep the newest backup of each of this many weeks. If empty, the mirror's last value applies, which is 4 at first.
+        value: ''
+      - name: keep-monthly
+        description: Keep the newest backup of each of this many months. If empty, the mirror's last value applies, which is 6 at first.
+        value: ''
+      - name: adopt
+        description: Further installations whose backups of this cluster belong in the mirror, now and in later runs.
+        value: ''
+      - name: max-age-hours
+        description: A declared mirror without binlogs is reported if its newest backup is older than this.
+        value: "78"
+      - name: verify-weekly
+        description: Let the weekly verification also restore from a declared mirror.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+      - name: follow
+        description: Keep copying until the run is stopped, as a declared mirror does.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+      - name: dry-run
+        description: Show the plan without changing anything. Fails if the real run would be refused.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+  artifactGC:
+    strategy: Never
+  entrypoint: mirror-backups
+  hooks:
+    notify:
+      expression: workflow.status == 'Failed' || workflow.status == 'Error'
+      template: tiphys-notify-hook
+  metrics:
+    prometheus:
+      - name: tiphys_runs_total
+        counter:
+          value: "1"
+        help: Runs that came to an end.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: mirror-backups
+          - key: phase
+            value: '{{status}}'
+      - name: tiphys_run_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the last run with this phase, as a Unix timestamp.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: mirror-backups
+          - key: phase
+            value: '{{status}}'
+  podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+  securityContext:
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  serviceAccountName: tiphys-binlogs
+  templates:
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
+          tiphys.dev/size: copying
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: mirror-backups
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--to-bucket={{inputs.parameters.to-bucket}}"
+          - "--from-bucket={{inputs.parameters.from-bucket}}"
+          - "--from-namespace={{inputs.parameters.from-namespace}}"
+          - "--min-age-days={{inputs.parameters.min-age-days}}"
+          - "--keep-last={{inputs.parameters.keep-last}}"
+          - "--keep-daily={{inputs.parameters.keep-daily}}"
+          - "--keep-weekly={{inputs.parameters.keep-weekly}}"
+          - "--keep-monthly={{inputs.parameters.keep-monthly}}"
+          - "--adopt={{inputs.parameters.adopt}}"
+          - "--max-age-hours={{inputs.parameters.max-age-hours}}"
+          - "--verify-weekly={{inputs.parameters.verify-weekly}}"
+          - "--follow={{inputs.parameters.follow}}"
+          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--namespace={{workflow.namespace}}"
+        command:
+          - step
+          - mirror-backups
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.6.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: S3_BUCKET
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: bucket
+          - name: S3_ENDPOINT
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: endpoint
+                optional: true
+          - name: S3_REGION
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: region
+                optional: true
+          - name: AWS_ACCESS_KEY_ID
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: accessKey
+                optional: true
+          - name: AWS_SECRET_ACCESS_KEY
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: secretKey
+                optional: true
+          - name: AWS_SESSION_TOKEN
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: sessionToken
+                optional: true
+          - name: S3_PROFILE
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: profile
+                optional: true
+          - name: S3_CREDENTIALS
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: credentials
+                optional: true
+          - name: S3_CA_BUNDLE
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: caBundle
+                optional: true
+          - name: S3_PATH_STYLE
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-path-style
+                optional: true
+          - name: S3_SERVER_SIDE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-server-side-encryption
+                optional: true
+          - name: S3_KMS_KEY_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-kms-key-id
+                optional: true
+          - name: S3_STORAGE_CLASS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-storage-class
+                optional: true
+          - name: S3_CHECKSUM
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-checksum
+                optional: true
+          - name: S3_TIMEOUT_SECONDS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-timeout-seconds
+                optional: true
+          - name: S3_PREFIX
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-prefix
+                optional: true
+          - name: TIPHYS_RUNBOOK
+            value: mirror-backups
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "4"
+            memory: "2Gi"
+          requests:
+            cpu: "250m"
+            memory: "320Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: to-bucket
+          - name: from-bucket
+          - name: from-namespace
+          - name: min-age-days
+          - name: keep-last
+          - name: keep-daily
+          - name: keep-weekly
+          - name: keep-monthly
+          - name: adopt
+          - name: max-age-hours
+          - name: verify-weekly
+          - name: follow
+          - name: dry-run
+      outputs:
+        parameters:
+          - name: recoverable-until
+            description: Latest time to which the mirror can recover. Empty if it has no backup.
+            globalName: recoverable-until
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/recoverable-until
+          - name: copied
+            description: Number of backups that were copied, or would be in a dry run.
+            globalName: copied
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/copied
+          - name: removed
+            description: Number of backups that were pruned, or would be in a dry run.
+            globalName: removed
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/removed
+          - name: gaps
+            description: Periods that the mirror cannot recover.
+            globalName: gaps
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/gaps
+          - name: plan
+            description: One-line summary of the result.
+            globalName: plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/plan
+          - name: next
+            description: What to do next, as a JSON list, best first.
+            globalName: next
+            valueFrom:
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
+              path: /tmp/outputs/next
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
+    - name: tiphys-notify-hook
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: tiphys-notify
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - notify
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.6.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_WORKFLOW_STATUS
+            value: '{{workflow.status}}'
+          - name: TIPHYS_RUNBOOK
+            value: mirror-backups
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      outputs:
+        parameters:
+          - name: next
+            description: What to do next, as a JSON list, best first.
+            globalName: next
+            valueFrom:
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
+              path: /tmp/outputs/next
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      serviceAccountName: tiphys-notify
+      timeout: "120s"
+  volumes:
+    - name: tiphys-scratch
+      emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: 'Mirror backups: {{workflow.parameters.cluster}}'

@@ -1,0 +1,1 @@
+"""What readers, checks and schedules know about a second copy of the backups. `mirror-backups` makes it."""

@@ -1,0 +1,75 @@
+"""The state that a mirror reports. It is in the installation's own bucket, so a check needs no other keys."""
+
+import json
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field
+from datetime import datetime
+
+from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.core.timestamps import parse_time, require_time
+
+FOLDER = "history/.mirror-status"
+
+
+@dataclass(frozen=True, kw_only=True)
+class MirrorStatus:
+    """The content of ``history/.mirror-status/NAMESPACE/CLUSTER/NAME.json``.
+
+    Attributes:
+        name: The direction and the Secret, such as ``to-offsite``.
+        until: The latest time to which the mirror can recover, or None if it has no backup.
+        max_lag_seconds: The age of `until` above which the mirror is behind.
+        error: Why the last pass did not finish, or an empty string.
+        changed: Keys of source objects that differ from their copies.
+        rejected: Why damaged or inconsistent parts of the source were not copied.
+        gaps: The periods after the oldest backup that cannot be recovered.
+        audited: The last key that was compared with its copy, by folder.
+    """
+
+    name: str
+    written: datetime
+    until: datetime | None = None
+    max_lag_seconds: float = 0
+    backups: int = 0
+    error: str = ""
+    changed: list[str] = field(default_factory=list)
+    rejected: list[str] = field(default_factory=list)
+    gaps: list[str] = field(default_factory=list)
+    audited: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def title(self) -> str:
+        return f"the mirror {self.name.replace('-', ' ', 1)}"
+
+    @property
+    def is_pulled(self) -> bool:
+        return self.name.startswith("from-")
+
+    def describe(self) -> str:
+        if self.until is None:
+            return f"{self.title} has no backup yet"
+        return f"{self.title} can recover up to {self.until:%Y-%m-%dT%H:%M:%SZ}"
+
+
+def mirror_name(to_bucket: str | None, from_bucket: str | None) -> str:
+    return f"to-{to_bucket}" if to_bucket else f"from-{from_bucket}"
+
+
+def save_status(own: Bucket, namespace: str, cluster: str, status: MirrorStatus) -> None:
+    content = json.dumps(asdict(status), default=datetime.isoformat, indent=1).encode()
+    own.put(f"{FOLDER}/{namespace}/{cluster}/{status.name}.json", content)
+
+
+def read_statuses(own: Bucket, namespace: str, cluster: str) -> dict[str, MirrorStatus]:
+    """Return the states of a cluster's mirrors by name. A damaged one counts as missing until it is rewritten."""
+    statuses = {}
+    for key in own.own.keys(f"{FOLDER}/{namespace}/{cluster}/"):
+        with suppress(ObjectNotFound, KeyError, TypeError, ValueError):
+            document = json.loads(own.get(key))
+            times = {"written": require_time(document["written"]), "until": parse_time(document["until"])}
+            statuses[document["name"]] = MirrorStatus(**document | times)
+    return statuses
+
+
+def mirrored_clusters(own: Bucket, namespace: str) -> list[str]:
+    return own.own.folders(f"{FOLDER}/{namespace}/")
