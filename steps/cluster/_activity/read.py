@@ -233,7 +233,8 @@ class _Rows:
         statement = self._statements.get(thread.id, _Statement())
         transaction = self._open_transaction(thread)
         # FLUSH TABLES FOR EXPORT keeps the lock of DDL while its session is idle.
-        ddl_locks = [each for each in locks if each.announces_ddl and thread.command != "Sleep"]
+        # The event scheduler takes that lock whenever it records that it has started an event.
+        ddl_locks = [each for each in locks if each.announces_ddl and thread.command not in ("Sleep", "Daemon")]
         table_locks = [each for each in locks if each.is_table_lock and not ddl_locks]
         # A table lock can outlast several transactions, so the oldest of them identifies the work.
         starts = [each.event for each in (*ddl_locks, *table_locks)]

@@ -91,6 +91,19 @@ def test_ending_the_named_blocker_ends_the_wait(server, sessions, holding, waiti
     assert result.exception(30) is None
 
 
+@pytest.mark.variation
+def test_event_scheduler_does_not_run_ddl(server, sessions):
+    """The scheduler has the lock of DDL for only a moment, so a backup lock makes it wait for that."""
+    [(scheduler,)] = run(server, "SELECT id FROM performance_schema.processlist WHERE user = 'event_scheduler'")
+    run(server, "CREATE EVENT busy.tick ON SCHEDULE EVERY 1 SECOND DO DO 1")
+    holder = sessions.hold(server, "LOCK INSTANCE FOR BACKUP").connection_id
+    try:
+        assert not read_when(server, scheduler, lambda session: session.blocked_by).sessions[scheduler].runs_ddl
+    finally:
+        run(server, f"KILL {holder}")
+        run(server, "DROP EVENT busy.tick")
+
+
 def test_queue_behind_an_alter_leads_to_the_idle_transaction(server, sessions):
     idle = sessions.hold(server, "BEGIN", "SELECT * FROM stock").connection_id
     alter, _ = sessions.start(server, "ALTER TABLE stock ADD INDEX (n)")
