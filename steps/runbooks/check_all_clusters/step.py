@@ -8,12 +8,15 @@ import time
 from steps.backups._mirror.checks import check_mirrors
 from steps.backups.status.backups import BackupStatus, backup_status, read_backups
 from steps.backups.status.max_age import read_backup_limit
+from steps.clients.kube.workflows import is_over
 from steps.clients.s3._time_limits import short_time_limits
 from steps.cluster import client
+from steps.cluster.client import Kube
 from steps.cluster.health.declared import judge_missing
 from steps.cluster.health.finding import CRITICAL
 from steps.cluster.policy.declared import read_declarations
-from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
+from steps.cluster.resource import Cluster
+from steps.cluster.spec.innodbcluster import CREATED_BY_ANNOTATION, SCRATCH_LABEL
 from steps.core import polling
 from steps.core.declare import option, step
 from steps.core.errors import Refused, StepError
@@ -41,7 +44,9 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     kube = client.connect(namespace)
     listed_at = int(time.time())
     declarations, existing = read_declarations(kube), kube.clusters()
-    resources = [declarations.apply(item) for item in existing if not item.is_being_deleted]
+    resources = [
+        declarations.apply(item) for item in existing if not (item.is_being_deleted or _is_unfinished(kube, item))
+    ]
     # Skip the scratch clusters of backup verifications, which exist for only a few minutes.
     by_name = {item.name: item for item in resources if SCRATCH_LABEL not in item.labels}
     if not by_name:
@@ -75,3 +80,13 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     if refusals:
         raise Refused(" ".join(refusals), outputs)
     return outputs
+
+
+def _is_unfinished(kube: Kube, cluster: Cluster) -> bool:
+    """Return whether a run is still creating a cluster. That run reports its own failure."""
+    name = cluster.annotations.get(CREATED_BY_ANNOTATION)
+    run = kube.find("workflows", name) if name else None
+    if run is None or is_over(run):
+        return False
+    log("cluster-skipped", cluster=cluster.name, why=f"{name} is creating it")
+    return True

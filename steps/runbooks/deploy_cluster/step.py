@@ -278,6 +278,8 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
     if existing is None:
         # Validate before creating anything, so that a refused request does not leave a Secret behind.
         resource = _valid_new_cluster(kube, cluster, request)
+        if run := os.environ.get("TIPHYS_WORKFLOW"):
+            resource["metadata"].setdefault("annotations", {})[CREATED_BY_ANNOTATION] = run
         if kube.find("secrets", secret_name(cluster)) is None:
             kube.create("secrets", root_secret(cluster, new_password()))
             log("secret-created", secret=secret_name(cluster))

@@ -14,6 +14,7 @@ from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import FoundCritical, StepError
 from steps.runbooks.check_all_clusters.step import check_all_clusters
 from steps.runbooks.check_cluster import step
+from steps.runbooks.deploy_cluster.step import create_or_update
 from tests.help.tiphys.fleet import add_cluster, add_namespace, declare
 
 
@@ -73,6 +74,18 @@ def test_junit_time_includes_the_examination(team, fast_clock, tmp_path, monkeyp
     with pytest.raises(FoundCritical):
         command.function(team.namespace, *arguments)
     assert float(ElementTree.parse(tmp_path / "report.xml").getroot()[0].get("time")) >= 1000
+
+
+def test_cluster_is_skipped_until_its_deployment_has_ended(team, fast_clock, monkeypatch):
+    run = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": {"name": "deploy"}}
+    team.create("workflows", {**run, "spec": {"workflowTemplateRef": {"name": "deploy-cluster"}}})
+    with monkeypatch.context() as patch:
+        patch.setenv("TIPHYS_WORKFLOW", "deploy")
+        create_or_update(team, "shop", ClusterRequest(1, 0))
+    assert check_all_clusters.function(team.namespace).findings == 0
+    team.patch("workflows", "deploy", {"status": {"phase": "Failed"}})
+    with pytest.raises(FoundCritical, match="shop"):
+        check_all_clusters.function(team.namespace)
 
 
 def test_cluster_without_its_secret_does_not_hide_the_others(team, fast_clock):
