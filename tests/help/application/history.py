@@ -66,5 +66,6 @@ class History:
         ended = Counter(each.habit for each in self.ended_sessions if period.began < each.at < period.ended)
         return (
             f"{writes} writes, downtime {self.downtime(period):.2f} s, {len(self.outages(period))} outages, "
-            f"{len(stalls)} own stalls of up to {max(stalls, default=0):.1f} s, ended sessions {dict(ended)}"
+            f"{len(stalls)} own stalls of up to {max(stalls, default=0):.1f} s, ended sessions {dict(ended)}, "
+            f"errors so far {sorted({number for _, number in self.errors.copy()})}"
         )

@@ -59,6 +59,9 @@ class KubernetesPlatform(Platform):
         with forward(self.api, *endpoint) as port:
             yield f"http://{LOOPBACK}:{port}"
 
+    def added_seconds(self, outage):
+        return self.routes.added_seconds(outage)
+
     def install(self, program=TIPHYS):
         """Install Tiphys, or upgrade it to the version of `program`."""
         options = self.options

@@ -12,11 +12,15 @@ from mysql.connector import InterfaceError, errorcode
 from mysql.connector.network import MySQLTCPSocket
 
 from steps.clients.kube.pods import is_ready, is_terminating, name_of
+from tests.help.application.history import Period
 from tiphys.clients.port_forward import LOOPBACK, _relay
 from tiphys.errors import ToolError
 
 CACHE_SECONDS = 1
 """The pods are listed at most this often, because all clients reconnect several times a second during an outage."""
+
+CLOSE_SECONDS = 1
+"""containerd waits this long before it passes on the end of a forwarded connection."""
 
 
 class Routes:
@@ -25,6 +29,7 @@ class Routes:
     def __init__(self, api):
         self._api = api
         self._turns = itertools.count()
+        self._openings = []
         self._lock = threading.Lock()
         self._listed = functools.lru_cache(2)(lambda resource, _period: api.list(resource))
 
@@ -44,8 +49,18 @@ class Routes:
                 return endpoints[next(self._turns) % len(endpoints)], target
         raise ToolError(f"no pod serves {address}")
 
+    def added_seconds(self, outage):
+        """Return by how much the tunnel can have prolonged an outage, in comparison with a client in the cluster.
+
+        An attempt can fail just before the cluster recovers. Its client learns that late, and then connects again.
+        """
+        slowest = max((each.seconds for each in self._openings if each.overlap(outage)), default=0)
+        return CLOSE_SECONDS + 2 * slowest
+
     def connect(self, address, port):
+        began = time.monotonic()
         websocket = self._api.open_port_forward(*self.find(address, port))
+        self._openings.append(Period(began, time.monotonic()))
         with socket.create_server((LOOPBACK, 0)) as listener:  # The driver sets options that only TCP has.
             near = socket.create_connection(listener.getsockname())
             far, _ = listener.accept()

@@ -101,6 +101,10 @@ class Platform:
         with self.webhook_url() as url:
             return self._start(["trigger", template, f"--url={url}"], parameters)
 
+    def added_seconds(self, _outage: object) -> float:
+        """Return by how much the route from the tests to MySQL can have prolonged an outage."""
+        return 0
+
     def webhook_url(self) -> AbstractContextManager[str]:
         return nullcontext(f"http://127.0.0.1:{self.webhook_port}")
 

@@ -116,7 +116,9 @@ class BusyRuns:
             f"application: {history.summary(period)}"
         )
         if done.phase == "Succeeded" and reported is not None:
-            is_truthful = reported and abs(float(reported) - history.downtime(period)) <= TOLERANCE_SECONDS
+            longest = max(history.outages(period, shortest=0), key=lambda outage: outage.seconds)
+            least = longest.seconds - self.platform.added_seconds(longest) - TOLERANCE_SECONDS
+            is_truthful = reported and least <= float(reported) <= longest.seconds + TOLERANCE_SECONDS
         else:
             is_truthful = runbook in WITH_OUTAGE or history.downtime(period) < HANG_SECONDS
         outages = [f"{each.seconds:.1f} s after {each.began - began:.1f} s" for each in history.outages(period)]
