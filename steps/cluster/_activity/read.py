@@ -42,7 +42,7 @@ _THREADS = """
 SELECT thread_id, processlist_id, COALESCE(processlist_user, ''), COALESCE(processlist_host, ''), processlist_command,
   COALESCE(processlist_time, 0), name LIKE 'thread/sql/replica%' OR name LIKE 'thread/sql/slave%'
   OR name LIKE 'thread/group_rpl/%' OR processlist_command LIKE 'Binlog Dump%',
-  processlist_state <=> 'waiting for handler commit'
+  processlist_state <=> 'waiting for handler commit', name = 'thread/sql/event_scheduler'
 FROM performance_schema.threads
 WHERE processlist_id <> CONNECTION_ID() AND (thread_id IN ({threads}) OR processlist_id IN ({sessions}))
 """
@@ -97,6 +97,7 @@ class _Thread(NamedTuple):
     seconds: int
     is_replication: bool
     is_committing: bool
+    is_event_scheduler: bool
 
 
 class _Statement(NamedTuple):
@@ -233,8 +234,7 @@ class _Rows:
         statement = self._statements.get(thread.id, _Statement())
         transaction = self._open_transaction(thread)
         # FLUSH TABLES FOR EXPORT keeps the lock of DDL while its session is idle.
-        # The event scheduler takes that lock whenever it records that it has started an event.
-        ddl_locks = [each for each in locks if each.announces_ddl and thread.command not in ("Sleep", "Daemon")]
+        ddl_locks = [each for each in locks if each.announces_ddl and thread.command != "Sleep"]
         table_locks = [each for each in locks if each.is_table_lock and not ddl_locks]
         # A table lock can outlast several transactions, so the oldest of them identifies the work.
         starts = [each.event for each in (*ddl_locks, *table_locks)]
@@ -292,7 +292,8 @@ class _Rows:
     def _owner(self, thread: _Thread) -> Owner:
         if thread.is_replication:
             return Owner.REPLICATION
-        if thread.command == "Daemon":
+        # The Performance Schema can show the scheduler's command as Connect, although the process list has Daemon.
+        if thread.command == "Daemon" or thread.is_event_scheduler:
             return Owner.SERVER
         if thread.session in self._runs or thread.user == ARCHIVER:
             return Owner.TIPHYS

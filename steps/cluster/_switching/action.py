@@ -80,11 +80,15 @@ class GroupAction:
         started = now()
         result = start_daemon(call)
         awaited = sessions
+        delaying: list[Session] = []
         try:
             while not wait([result], POLL_SECONDS).done:
                 current = _still_open(watchers, sessions)
                 if now() - started < self.rules.grace_seconds:
                     awaited = current
+                if now() - started > LONG_PAUSE_SECONDS / 2:
+                    # The action continues for a moment after the last of them has committed.
+                    delaying = [each for each in current if not is_short(each)] or delaying
                 if reason := self.rules.stop_reason():
                     raise _unfinished(reason, current)
                 if now() - started > self.timeout:
@@ -97,7 +101,7 @@ class GroupAction:
                 writing = [each for each in _still_open(watchers, sessions) if each.rows_modified]
                 record_ended([each for each in writing if each.owner is Owner.APPLICATION], self.history)
         finally:
-            self._record_pause(now() - started, awaited)
+            self._record_pause(now() - started, delaying or awaited)
 
     def _record_pause(self, seconds: float, awaited: Sequence[Session]) -> None:
         if not self.blocks_clients or seconds <= LONG_PAUSE_SECONDS:

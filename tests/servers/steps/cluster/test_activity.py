@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, query
+from steps.clients.mysql.connection import SERVER_PORT, WORKFLOW_ATTRIBUTE, query, session
 from steps.cluster._activity.model import Owner
 from steps.cluster._activity.read import POLL_SECONDS, read_member
 from steps.cluster.topology import Member
@@ -92,16 +92,18 @@ def test_ending_the_named_blocker_ends_the_wait(server, sessions, holding, waiti
 
 
 @pytest.mark.variation
-def test_event_scheduler_does_not_run_ddl(server, sessions):
+def test_restarted_event_scheduler_is_not_the_application(server, sessions):
     """The scheduler has the lock of DDL for only a moment, so a backup lock makes it wait for that."""
-    [(scheduler,)] = run(server, "SELECT id FROM performance_schema.processlist WHERE user = 'event_scheduler'")
+    run(server, "SET GLOBAL event_scheduler = OFF")
+    run(server, "SET GLOBAL event_scheduler = ON")
     run(server, "CREATE EVENT busy.tick ON SCHEDULE EVERY 1 SECOND DO DO 1")
-    holder = sessions.hold(server, "LOCK INSTANCE FOR BACKUP").connection_id
-    try:
-        assert not read_when(server, scheduler, lambda session: session.blocked_by).sessions[scheduler].runs_ddl
-    finally:
-        run(server, f"KILL {holder}")
-        run(server, "DROP EVENT busy.tick")
+    named = "SELECT MAX(processlist_id) FROM performance_schema.threads WHERE name = 'thread/sql/event_scheduler'"
+    [(scheduler,)] = run(server, named)
+    with session(server.address, SERVER_PORT, ROOT) as connection:
+        query(connection, "LOCK INSTANCE FOR BACKUP")
+        activity = read_when(server, scheduler)
+    run(server, "DROP EVENT busy.tick")
+    assert activity.sessions[scheduler].owner is Owner.SERVER
 
 
 def test_queue_behind_an_alter_leads_to_the_idle_transaction(server, sessions):

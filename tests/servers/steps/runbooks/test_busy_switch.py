@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 from contextlib import contextmanager
 from pathlib import Path
 from types import SimpleNamespace
@@ -14,6 +15,7 @@ import pytest
 
 from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, query
 from steps.cluster._switching import candidates, pending, quiet, rules
+from steps.cluster._switching.action import GroupAction
 from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.events.handover import keeping_events
 from steps.cluster.locks import cluster_lock
@@ -221,6 +223,16 @@ def test_long_pause_without_a_quiet_moment_leads_the_summary(kube, old, sessions
     warning, _, rest = one_line(switch("demo-0", transaction_seconds=6, measure=True).summary).partition("demo: ")
     assert warning.startswith("Warning: writes stopped for") and name in warning
     assert f"Ended and rolled back: {name}" in rest and "1 row changed" in rest
+
+
+@pytest.mark.variation
+def test_pause_is_blamed_on_a_transaction_that_commits_in_the_end(kube, old, sessions, monkeypatch):
+    monkeypatch.setattr(SwitchRules, "search_seconds", 0)
+    idle = aged(sessions, old, "BEGIN", "UPDATE stock SET n = 1")
+    commit, watch = threading.Timer(rules.LONG_PAUSE_SECONDS + 1, idle.commit), GroupAction._watch
+    monkeypatch.setattr(GroupAction, "_watch", lambda *arguments: commit.start() or watch(*arguments))
+    summary = one_line(switch("demo-0", measure=True).summary)
+    assert f"waited for session {idle.connection_id} of app@" in summary and "rolled back" not in summary
 
 
 @pytest.mark.variation
