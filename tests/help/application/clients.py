@@ -151,7 +151,7 @@ class Application:
     def _idle(self, connection, chance, item):
         execute(connection, chance.choice([_sale(item), "SELECT COUNT(*) FROM stock"]))
         self._stopped.wait(self._hold_time(chance))
-        self._commit(connection)
+        self.history.of_idle_transactions.add(self._commit(connection))
         self._rest(chance, 0.5)
 
     def _read_slowly(self, connection, chance, _item):
@@ -183,6 +183,7 @@ class Application:
         execute(connection, f"INSERT INTO ledger VALUES ({number})")
         execute(connection, "COMMIT")
         self.history.acknowledged[number] = time.monotonic()
+        return number
 
     def _hold_time(self, chance):
         usual = self._hold_seconds * chance.choice([0.1, 0.1, 0.2, 0.3, 1])

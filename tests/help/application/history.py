@@ -43,6 +43,7 @@ class History:
     stalls: list[Period] = field(default_factory=list)
     ended_sessions: list[EndedSession] = field(default_factory=list)
     errors: Counter = field(default_factory=Counter)
+    of_idle_transactions: set[int] = field(default_factory=set)
 
     def is_stalled(self):
         return any(math.isinf(stall.ended) for stall in self.stalls)
@@ -51,8 +52,10 @@ class History:
         """Return the parts of a period in which no client's write was acknowledged.
 
         A stall is never an outage, because a part of the pool does not use the table that the application locks.
+        The commit of an idle transaction does not end an outage, because a pending switch blocks only new ones.
         """
-        times = sorted(at for at in self.acknowledged.copy().values() if period.began < at < period.ended)
+        writes = (at for number, at in self.acknowledged.copy().items() if number not in self.of_idle_transactions)
+        times = sorted(at for at in writes if period.began < at < period.ended)
         gaps = [Period(*pair) for pair in pairwise([period.began, *times, period.ended])]
         return [gap for gap in gaps if gap.seconds >= shortest]
 
