@@ -82,7 +82,7 @@ def measure(kube: Kube, server: Server, made: GeneratedArchive, url: str) -> dic
     shutil.rmtree(server.objects / copy.name)
     copy.client.create_bucket(Bucket=copy.name)
     with bucket_secret(kube, secret_values(server.environment(S3_ENDPOINT=url, S3_BUCKET=copy.name))) as secret:
-        step = [sys.executable, "-m", "steps", "mirror-backups", "--namespace=tiphys", "--cluster=shop"]
+        step = [str(Path(sys.executable).with_name("step")), "mirror-backups", "--namespace=tiphys", "--cluster=shop"]
         mirror = timed([*step, f"--to-bucket={secret}"], environment)
         follow = [*step, f"--to-bucket={secret}", "--follow=true"]
         with subprocess.Popen(follow, env=environment, stderr=subprocess.DEVNULL) as follower:

@@ -7,6 +7,7 @@ import subprocess
 import sys
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -101,7 +102,7 @@ def test_reader_sends_no_write_to_another_bucket(site):
 def test_following_mirror_copies_what_is_written_later(site):
     first = site.back_up()
     options = ["--namespace=tiphys", "--cluster=shop", "--follow=true", f"--to-bucket={site.parameters['to_bucket']}"]
-    with subprocess.Popen([sys.executable, "-m", "steps", "mirror-backups", *options]) as step:
+    with subprocess.Popen([str(Path(sys.executable).with_name("step")), "mirror-backups", *options]) as step:
         try:
             eventually(lambda: site.listed() == [first], "the first backup", 120)
             second = site.back_up()
