@@ -59,7 +59,9 @@ def second(minio, first, tmp_path_factory):
         patch.setenv("AWS_ACCESS_KEY_ID", "pusher")
         patch.setenv("AWS_SECRET_ACCESS_KEY", "pusher-secret")
         bucket = ("--s3-bucket=locked", f"--s3-endpoint={minio.url}", "--s3-region=us-east-1")
-        done = site.tiphys("install", "-n", "site-b", "--no-wait", "--skip-checks", "--no-events", *bucket)
+        # The local platform has one namespace, so the installer must take it for a Kubernetes cluster.
+        cluster = f"--kubeconfig={site.home / 'kubeconfig'}"
+        done = platform.tiphys("install", cluster, "-n", "site-b", "--no-wait", "--skip-checks", "--no-events", *bucket)
         assert done.returncode == 0, done.stdout + done.stderr
         for each in (first, site):
             key = {"key": base64.b64encode(bytes(range(32))).decode()}

@@ -223,6 +223,7 @@ NAMES = {
         "template": "backup",
         "name": "failover-drill",
         "ARCHIVE": "archive-binlogs",
+        "MIRROR": "mirror-backups",
         "runbook": "auto-repair",
         "GUARD": "guard-joins",
         "BACKUP": "backup",
