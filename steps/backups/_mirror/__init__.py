@@ -1,1 +1,1 @@
-"""What readers, checks and schedules know about a second copy of the backups. `mirror-backups` makes it."""
+"""The location, records and health checks of the copies that `mirror-backups` makes."""

@@ -1,4 +1,4 @@
-"""Where a run finds its backups: in the installation's bucket, in a mirror that it has pulled, or in another bucket."""
+"""The location of a run's backups: the installation's bucket, a mirror that it has pulled, or another bucket."""
 
 import hashlib
 from dataclasses import dataclass

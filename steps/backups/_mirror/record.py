@@ -1,4 +1,4 @@
-"""What a mirror stores about itself beside its copies, so that any later run continues in the same way."""
+"""The records that a mirror stores beside its copies, so that any later run continues in the same way."""
 
 import json
 from dataclasses import dataclass

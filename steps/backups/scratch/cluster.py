@@ -235,7 +235,8 @@ def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[
     if (entry := journal.find(kube, workflow)) is None or entry.lock.operation == NAME:
         journal.add(kube, name, ClusterLock(workflow, NAME, now()))
     owner = owner_of(kube, workflow)
-    source = kube.find_cluster(order.cluster)
+    # A backup from elsewhere may be unrelated to the local cluster with that name.
+    source = None if order.location.parameters and order.cluster_spec else kube.find_cluster(order.cluster)
     stored = (
         None if source else source_from_backup(kube, order.cluster_spec, order.backup, authenticated=order.encrypted)
     )

@@ -31,7 +31,7 @@ class BinlogCopy:
 
     @property
     def extents(self) -> list[Extent]:
-        """What has arrived, oldest first. Other threads may read this during a pass."""
+        """The copied histories, oldest first. Other threads may read this during a pass."""
         parts = [part for copy in list(self._copies.values()) for part in copy.parts]
         return sorted(parts, key=lambda part: part.archive.history.created)
 

@@ -17,7 +17,7 @@ from steps.backups.catalog.listing import FAIL, Backup, Catalog, read_catalog
 from steps.backups.status.backups import BACKUP_OVERDUE
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import StorageFull
-from steps.core.errors import BadParameters, Refused
+from steps.core.errors import Refused
 from steps.core.report.text import join_names
 from steps.runbooks.mirror_backups._audit import MAX_CHANGES, Audit
 from steps.runbooks.mirror_backups._backups import copy_backup, in_copy_order
@@ -33,7 +33,7 @@ _LONGEST_ARCHIVER_LAG = 3600
 
 @dataclass(frozen=True)
 class Policy:
-    """What a run asks for. `verdicts` is the folder in which verifications wait for a mirror that pushes."""
+    """The parameters of a run. `verdicts` is the folder in which verifications wait for a mirror that pushes."""
 
     retention: Mapping[str, int] = field(default_factory=dict)
     adopt: Collection[str] = ()
@@ -43,17 +43,19 @@ class Policy:
 
 @dataclass(frozen=True)
 class Survey:
-    """What the two buckets have.
+    """The difference between the two buckets.
 
     Attributes:
         left_out: The IDs of the histories that were pruned here, or that are another installation's.
-        problems: What is wrong with the source's list of backups.
+        problems: The errors in the source's list of backups.
+        not_found: A message if the source has nothing of the cluster, or else an empty string.
     """
 
     record: MirrorRecord
     missing: list[Backup]
     left_out: set[str]
     problems: list[str]
+    not_found: str
 
 
 class Mirror:
@@ -84,13 +86,14 @@ class Mirror:
             for name, reason in source.unreadable.items()
             if cluster_of(name) == sides.cluster and name not in known
         ]
+        not_found = ""
         if self.backups and not wanted:
             problems.append("it no longer has any readable backup")
         elif not (wanted or problems or sides.source.folders(f"{BINLOGS}/{sides.namespace}/{sides.cluster}/")):
-            raise _nothing_to_copy(sides, source)
+            not_found = _nothing_to_copy(sides, source)
         missing = [each for each in wanted if each.name not in known]
         left_out = pruned | {name.rpartition("/")[2] for name in foreign}
-        return Survey(self._checked_record(wanted), list(in_copy_order(missing)), left_out, problems)
+        return Survey(self._checked_record(wanted), list(in_copy_order(missing)), left_out, problems, not_found)
 
     def _checked_record(self, wanted: Sequence[Backup]) -> MirrorRecord:
         """Return the record with this run's parameters. The first backups decide which installation is mirrored."""
@@ -162,7 +165,7 @@ class Mirror:
             until=until and until.astimezone(UTC),
             max_lag_seconds=max_lag.total_seconds(),
             backups=len(backups),
-            error=error,
+            error=error or self.survey.not_found,
             changed=self._audit.changed,
             audited=self._audit.positions,
             rejected=[*self.survey.problems, *self._rejected, *self.binlogs.rejected.values()][:MAX_CHANGES],
@@ -179,9 +182,9 @@ def _gaps(extents: Sequence[Extent], since: datetime) -> Iterator[str]:
             yield f"from {iso(earlier.complete_until)} to the next backup (pruned before it was copied)"
 
 
-def _nothing_to_copy(sides: Sides, source: Catalog) -> BadParameters:
+def _nothing_to_copy(sides: Sides, source: Catalog) -> str:
     others = join_names(sorted({f"{each.namespace}/{each.cluster}" for each in source.backups})) or "none"
-    return BadParameters(
+    return (
         f"{sides.source.url()} has no backup or binlog archive of {sides.namespace}/{sides.cluster}. Check cluster, "
         f"from-namespace and s3-prefix, or create a backup. Clusters with backups: {others}."
     )

@@ -106,6 +106,8 @@ def mirror_backups(options: MirrorOptions) -> MirrorOutputs:
         run = _Run(options, opened)
         try:
             mirror = run.open()
+            if mirror.survey.not_found and not options.follow:  # A following mirror waits for the first backup.
+                raise BadParameters(mirror.survey.not_found)
             if options.dry_run:
                 return _preview(mirror)
             run.copy(mirror)

@@ -139,6 +139,8 @@ def test_second_site_restores_all_that_its_mirror_lists(minio, first, second, se
     listing = json.loads(second.tiphys("backups", "list", "--from-namespace=tiphys", "-c", name, "-o", "json").stdout)
     for number, backup in enumerate(each["name"] for each in listing["backups"]):
         assert required[backup] <= restored_rows(second, shop, f"{name}-copy{number}", backup=backup) <= set(shop.sent)
+    searched = second.tiphys("binlogs", "list", "--from-namespace=tiphys", "-c", name, "--since=1h").stdout
+    assert shop.schema in searched and "-p from-namespace=tiphys" in searched and "undo-transaction" not in searched
     rows = restored_rows(second, shop, name, backup="latest", until=until)
     reported = datetime.fromisoformat(until)
     assert {row for row, at in shop.acknowledged.items() if at <= reported} <= rows

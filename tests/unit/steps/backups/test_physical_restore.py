@@ -235,7 +235,8 @@ def test_new_cluster_does_not_write_the_keyring_file_of_its_source(monkeypatch, 
     resource = new_cluster("shop", ClusterRequest(1, 0))
     resource["spec"]["keyring"] = {"file": {"fileName": "keys", "storage": {"nfs": {"server": "nas", "path": "/"}}}}
     built = []
-    for dependency in ("client", "Bucket", "read_lease", "open_backup", "tls"):
+    monkeypatch.setattr("steps.clients.s3.bucket.Bucket.from_environment", MagicMock())
+    for dependency in ("client", "read_lease", "open_backup", "tls"):
         monkeypatch.setattr(step, dependency, MagicMock())
     monkeypatch.setattr(NewCluster, "plan", lambda new, _: (new.wanted, SourceSpec.of(resource)))
     monkeypatch.setattr(step, "checked_copy", lambda _, name, source, wanted, __: copy_of(source, name, wanted))

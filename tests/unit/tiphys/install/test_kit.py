@@ -129,7 +129,8 @@ def test_autoscalers_may_evict_only_archivers_and_frequent_schedules():
     ]
     others = {name: annotations for name, annotations in found if annotations != protected}
     assert others == {
-        name: {safe: "true"} for name in ("archive-binlogs", "guard-joins", "reap-once", "schedule-binlogs-once")
+        name: {safe: "true"}
+        for name in ("archive-binlogs", "guard-joins", "mirror-backups", "reap-once", "schedule-binlogs-once")
     }
 
 

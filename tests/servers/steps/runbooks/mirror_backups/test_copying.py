@@ -13,10 +13,10 @@ from steps.backups.binlogs.archive.layout import Archive, archives_of
 from steps.backups.catalog.manifest import BaseReference
 from steps.core.errors import BadParameters, FoundCritical, Refused, StepError
 from steps.runbooks.archive_binlogs.bundler import Bundler
+from tests.help.backups.mirror import ONLY_NEWEST
 from tests.help.backups.server import clear_bucket
 from tests.help.s3.faults import Fault
 from tests.help.s3.second_bucket import bucket_secret, secret_values
-from tests.servers.steps.runbooks.mirror_backups.conftest import ONLY_NEWEST
 
 
 def interrupted(site, writes, **options):

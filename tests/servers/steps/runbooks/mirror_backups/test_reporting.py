@@ -14,7 +14,7 @@ from click.testing import CliRunner
 
 from steps.backups._mirror.checks import judge_mirrors
 from steps.backups._mirror.location import Location
-from steps.backups._mirror.status import MirrorStatus
+from steps.backups._mirror.status import MirrorStatus, read_statuses
 from steps.backups.catalog.leases import read_lease
 from steps.cluster.resource import Cluster
 from steps.core._caveats import take_caveats
@@ -23,6 +23,7 @@ from steps.core.submission import submit
 from steps.orchestration.manifest import arguments_of
 from steps.orchestration.schedules._mirrors import mirror_verification
 from steps.runbooks.check_cluster.step import check_cluster
+from tests.help.backups.server import clear_bucket
 from tests.help.local.apiserver import object_of
 from tests.help.s3.second_bucket import secret_values
 from tests.help.waiting import eventually
@@ -100,14 +101,18 @@ def test_reader_sends_no_write_to_another_bucket(site):
 
 @pytest.mark.variation
 def test_following_mirror_copies_what_is_written_later(site):
-    first = site.back_up()
+    written = site.contents(site.source)
+    clear_bucket(site.source)
     options = ["--namespace=tiphys", "--cluster=shop", "--follow=true", f"--to-bucket={site.parameters['to_bucket']}"]
     with subprocess.Popen([str(Path(sys.executable).with_name("step")), "mirror-backups", *options]) as step:
         try:
-            eventually(lambda: site.listed() == [first], "the first backup", 120)
-            second = site.back_up()
+            [status] = eventually(lambda: read_statuses(site.source, "tiphys", "shop"), "the status", 120).values()
+            assert "has no backup or binlog archive" in status.error
+            for key in reversed(written):
+                site.source.put(key, written[key])
+            backup = site.back_up()
             site.made.add(2)
-            eventually(lambda: site.listed() == [second, first], "the second backup", 120)
+            eventually(lambda: site.listed() == [backup], "the backup", 120)
             eventually(lambda: site.check_restorable() == site.made.last.newest, "the binlogs", 120)
         finally:
             step.terminate()

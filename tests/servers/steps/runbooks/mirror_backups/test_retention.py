@@ -11,8 +11,8 @@ from steps.backups._pruning.ownership import Ownership
 from steps.backups.catalog.listing import finished_backups, read_catalog
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import StorageFull
+from tests.help.backups.mirror import ONLY_NEWEST
 from tests.help.s3.faults import Fault
-from tests.servers.steps.runbooks.mirror_backups.conftest import ONLY_NEWEST
 
 
 def record_pass(bucket, backup):

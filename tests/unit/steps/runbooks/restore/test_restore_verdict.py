@@ -25,7 +25,7 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
     resolved = SimpleNamespace(source=None, name="b", ours=False, schemas=[], tables=[], left_out="")
     for name, value in {
         "choice.client.connect": SimpleNamespace(cluster=lambda name: {}, find_cluster=lambda name: None),
-        "choice.Bucket.from_environment": None,
+        "step.Bucket.from_environment": None,
         "request.resolve": resolved,
         "step.restore_from": MISSING,
     }.items():
