@@ -47,7 +47,9 @@ class Sides:
     def _source_sees_writes(self) -> bool:
         """Write a test object, because one server can have several addresses. A full mirror must still be pruned."""
         with suppress(StorageFull), probe_key(self.mirror, self.records.key) as key:
-            self.mirror.put(key, b"")
+            # The first conditional write makes its own test. Among the copies, that would disturb versitygw, which
+            # removes an empty folder while another thread writes into it.
+            self.mirror.put_new(key, b"")
             with suppress(ObjectUnreadable):
                 return bool(self.source.root(self.source.name).keys(self.mirror.full_key(key)))
         return False
