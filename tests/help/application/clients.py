@@ -126,7 +126,9 @@ class Application:
                         action(connection, chance, item)
             except mysql.connector.Error as error:
                 self.history.errors[habit, error.errno] += 1
-                if connection_id and error.errno in DISCONNECTED:
+                self.history.last_errors[error.errno] = f"{time.strftime('%T', time.gmtime())} UTC: {error}"
+                # A Router that terminates TLS reports the ID 0.
+                if connection_id is not None and error.errno in DISCONNECTED:
                     self.history.ended_sessions.append(EndedSession(habit, connection_id, time.monotonic()))
 
     def _append(self, connection, chance, _item):

@@ -37,6 +37,7 @@ class History:
         stalls: The periods in which the application's own table lock or DDL statement held or awaited `stock`.
             A stall that is still in progress ends at infinity.
         errors: The number of errors for each habit and error number.
+        last_errors: The time and the message of the last error with each number.
     """
 
     acknowledged: dict[int, float] = field(default_factory=dict)
@@ -44,6 +45,7 @@ class History:
     ended_sessions: list[EndedSession] = field(default_factory=list)
     errors: Counter = field(default_factory=Counter)
     of_idle_transactions: set[int] = field(default_factory=set)
+    last_errors: dict[int, str] = field(default_factory=dict)
 
     def is_stalled(self):
         return any(math.isinf(stall.ended) for stall in self.stalls)
@@ -69,6 +71,5 @@ class History:
         ended = Counter(each.habit for each in self.ended_sessions if period.began < each.at < period.ended)
         return (
             f"{writes} writes, downtime {self.downtime(period):.2f} s, {len(self.outages(period))} outages, "
-            f"{len(stalls)} own stalls of up to {max(stalls, default=0):.1f} s, ended sessions {dict(ended)}, "
-            f"errors so far {sorted({number for _, number in self.errors.copy()})}"
+            f"{len(stalls)} own stalls of up to {max(stalls, default=0):.1f} s, ended sessions {dict(ended)}"
         )

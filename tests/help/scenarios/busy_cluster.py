@@ -39,7 +39,7 @@ def application_on(platform, cluster, habits=ALL_HABITS, **options):
             assert_event_runs(application, group)
         # At the start, a secondary may not have the account and the tables yet.
         errors = {number for habit, number in application.history.errors if habit != Habit.LONG_READ}
-        assert not errors & _NEVER_EXPECTED, application.history.errors
+        assert not errors & _NEVER_EXPECTED, f"{application.history.errors}\n{application.history.last_errors}"
     finally:
         _administer(platform, cluster, UNINSTALL)
 
