@@ -1,7 +1,7 @@
 """Compares a mirror's first copy with `rclone copy`, and measures the lag of a mirror that follows.
 
 Usage: ``python bench/mirror.py [--megabytes 2000] [--pieces 5000] [--delay-ms 0 --delay-ms 30]``. Prints one JSON line
-for each delay. It starts its own servers, and needs rclone and GNU time.
+for each delay. It starts its own servers, installs rclone, and needs GNU time.
 """
 
 import hashlib
@@ -28,6 +28,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
 from steps.runbooks.archive_binlogs.bundler import Bundler
 from tests.help.local.apiserver import ApiServer
+from tests.help.programs.needed_programs import install, require
 from tests.help.s3.faults import Server, bucket_of, faulty_s3
 from tests.help.s3.pieces import GeneratedArchive
 from tests.help.s3.second_bucket import bucket_secret, secret_values
@@ -78,7 +79,7 @@ def measure(kube: Kube, server: Server, made: GeneratedArchive, url: str) -> dic
     environment.pop("AWS_CA_BUNDLE", None)  # rclone rejects it.
     copy = made.bucket.root("copy")
     copy.client.create_bucket(Bucket=copy.name)
-    rclone = timed(["rclone", "copy", f"a:{server.bucket}", "b:copy"], environment | rclone_remotes(url))
+    rclone = timed([require("rclone"), "copy", f"a:{server.bucket}", "b:copy"], environment | rclone_remotes(url))
     shutil.rmtree(server.objects / copy.name)
     copy.client.create_bucket(Bucket=copy.name)
     with bucket_secret(kube, secret_values(server.environment(S3_ENDPOINT=url, S3_BUCKET=copy.name))) as secret:
@@ -101,6 +102,8 @@ def measure(kube: Kube, server: Server, made: GeneratedArchive, url: str) -> dic
 @click.option("--pieces", default=5000)
 @click.option("--delay-ms", "delays", multiple=True, type=int, default=[0, 30])
 def main(megabytes: int, pieces: int, delays: list[int]) -> None:
+    if code := install(["rclone"]):
+        sys.exit(code)
     with (
         tempfile.TemporaryDirectory(prefix="tiphys-bench-") as name,
         faulty_s3(Path(name), "127.0.0.1") as (server, _),

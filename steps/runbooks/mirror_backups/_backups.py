@@ -12,7 +12,7 @@ from steps.clients.s3.parallel import map_ahead
 from steps.core.log import log, progress
 from steps.runbooks.mirror_backups._buckets import Copier, DamagedSource, Sides
 
-STREAMS = 4
+STREAMS = 3
 FILES_AHEAD = 16
 
 

@@ -1,8 +1,8 @@
 """The two sides of a mirror, and the copy of one object between them."""
 
 import hashlib
-import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from dataclasses import dataclass
 
@@ -61,7 +61,8 @@ class Copier:
     def __init__(self, source: Bucket, mirror: Bucket, streams: int) -> None:
         self._source = source
         self._mirror = mirror
-        self._streams = threading.Semaphore(streams)
+        # glibc keeps freed memory for each thread, so the same few threads do all streaming.
+        self._streams = ThreadPoolExecutor(streams)
 
     def copy(self, key: str, size: int, sha256: str, content: bytes | None = None) -> None:
         """Copy an object, unless the mirror has it. `content` saves the download.
@@ -70,8 +71,7 @@ class Copier:
             DamagedSource: The object has another hash on one of the sides. Nothing was written.
         """
         if size > BLOCK_BYTES:
-            with self._streams:
-                self._stream(key, size, sha256)
+            self._streams.submit(self._stream, key, size, sha256).result()
             return
         if content is None:
             with closing(ObjectStream(self._source, key)) as stream:

@@ -18,6 +18,7 @@ PACKAGES = {
     "kubectl": ("kubernetes-client", "1.34.3"),
     "mc": ("minio-client", "2025.08.13.08.35.41"),
     "minio": ("minio-server", "2025.01.20.14.49.07"),
+    "rclone": ("rclone", "1.73.3"),
 }
 """The package that contains each program, and its version."""
 _WITH_RATTLER = """
