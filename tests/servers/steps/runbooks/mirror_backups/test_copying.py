@@ -63,6 +63,7 @@ def test_requests_of_an_idle_pass_do_not_grow_with_the_archive(site):
     assert counts[0] == counts[1]
 
 
+@pytest.mark.variation
 def test_base_arrives_before_its_differential(site):
     physical = {"method": "physical", "physical": {"blocks": 1}, "encryption": {"mac": "1"}}
     base = site.back_up(base_reason="first", **physical)
@@ -105,6 +106,7 @@ def test_binlogs_that_were_pruned_before_the_copy_are_a_reported_gap(site):
     assert site.check_restorable() == site.made.last.newest and not site.copy.keys(continued)
 
 
+@pytest.mark.variation
 def test_gap_and_fork_of_the_source_are_copied(site):
     site.back_up()
     made = site.made.add(2)
@@ -180,6 +182,7 @@ def test_damage_at_the_source_is_critical_and_leaves_the_copy(site, kind):
     assert site.contents(site.copy) == before and raised.value.outputs.recoverable_until == until
 
 
+@pytest.mark.variation
 def test_bad_requests_are_refused_before_anything_is_copied(site, kube, faulty):
     site.back_up()
     for options, message in (
@@ -200,6 +203,7 @@ def test_bad_requests_are_refused_before_anything_is_copied(site, kube, faulty):
     assert not site.copy.keys("") and not site.source.keys("copy/")
 
 
+@pytest.mark.variation
 def test_backups_of_another_installation_need_an_adoption(site):
     first = site.back_up(owner="a" * 12)
     site.mirror()

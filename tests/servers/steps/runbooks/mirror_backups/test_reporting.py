@@ -65,6 +65,7 @@ def test_site_without_the_cluster_shows_the_recoverable_time(site, tiphys):
     assert json.loads(tiphys("clusters", "--json"))["clusters"][0]["health"]["status"] == "critical"
 
 
+@pytest.mark.variation
 def test_pushed_mirror_does_not_make_a_lost_cluster_healthy(site, tiphys):
     site.back_up()
     site.mirror()
@@ -73,6 +74,7 @@ def test_pushed_mirror_does_not_make_a_lost_cluster_healthy(site, tiphys):
 
 
 @pytest.mark.parametrize("direction", ["to_bucket", "from_bucket"])
+@pytest.mark.variation
 def test_commands_read_the_mirror_and_print_its_location(site, tiphys):
     site.made.keyring = None
     backup = site.back_up()

@@ -38,6 +38,7 @@ def test_flood_of_backups_does_not_displace_recent_or_verified_ones(site):
     assert not site.copy.keys(site.made.archive.manifest_key(0))
 
 
+@pytest.mark.variation
 def test_full_mirror_is_pruned(site):
     _, kept = site.back_up(), site.back_up()
     site.mirror()
@@ -49,6 +50,7 @@ def test_full_mirror_is_pruned(site):
 
 
 @pytest.mark.parametrize("direction", ["to_bucket", "from_bucket"])
+@pytest.mark.variation
 def test_local_cluster_with_the_same_name_does_not_own_the_copies(site):
     site.back_up()
     site.mirror()
