@@ -87,6 +87,7 @@ class Declaration:
         work_tables: Whether a run writes test rows or work tables, which that exit handler must remove.
         cures: Whether it can be one step towards the end of an incident, so that the diagnosis follows its success.
         during_move: Whether it may change data or disrupt servers while the cluster moves in from another server.
+        never_ends: Whether a schedule keeps a run of it going. Such a run does not prevent an uninstallation.
     """
 
     name: str
@@ -107,6 +108,7 @@ class Declaration:
     work_tables: bool = False
     cures: bool = False
     during_move: bool = False
+    never_ends: bool = False
 
     @property
     def needs_approval(self) -> bool:
@@ -141,6 +143,10 @@ def runbook_modules() -> list[ModuleType]:
 def declarations() -> Mapping[str, Declaration]:
     """Return the declarations of the built-in runbooks, sorted by name."""
     return dict(sorted((module.RUNBOOK.name, module.RUNBOOK) for module in runbook_modules()))
+
+
+def _never_ends(template: str) -> bool:
+    return template in declarations() and declarations()[template].never_ends
 
 
 def lock_owner(name: str) -> Declaration | None:

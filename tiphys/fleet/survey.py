@@ -37,6 +37,8 @@ from tiphys.fleet.stored import Buckets, StoredCluster
 WORKERS = 32
 """Number of namespaces or clusters that are read concurrently. This is also the connection pool size."""
 
+_Mirrors = dict[str, dict[str, MirrorStatus]]
+
 _RUNS_KEPT = timedelta(days=7)
 """Minimum time that Kubernetes keeps a game day's Workflow before it is deleted."""
 
@@ -81,8 +83,8 @@ def survey(
             existing = {str(item["metadata"]["name"]): item for item in namespace.clusters}
             mirrors = _read_mirrors(namespace, buckets)
             return [
-                clusters.submit(_row, namespace, each, existing.get(each), buckets, now, mirrors.get(each, {}))
-                for each in sorted({*existing, *namespace.declarations.entries, *mirrors})
+                clusters.submit(_row, namespace, each, existing.get(each), buckets, now, mirrors)
+                for each in sorted({*existing, *namespace.declarations.entries, *(mirrors or ())})
                 if only in ("", each)
             ]
 
@@ -94,13 +96,13 @@ def _unreadable(namespace: str, reason: str) -> Row:
     return Row(namespace, "", unknown=set(DETAILS), notes=[reason])
 
 
-def _read_mirrors(namespace: Namespace, buckets: Buckets) -> dict[str, dict[str, MirrorStatus]]:
-    """Return the mirrors by cluster. If the bucket cannot be read, the rows report that."""
+def _read_mirrors(namespace: Namespace, buckets: Buckets) -> _Mirrors | None:
+    """Return the mirrors by cluster and name, or None if the bucket cannot be read."""
     with suppress(StepError, ToolError):
         if not isinstance(namespace.settings, str):
             own = buckets.manifests(namespace.settings).bucket
             return {each: read_statuses(own, namespace.name, each) for each in mirrored_clusters(own, namespace.name)}
-    return {}
+    return None
 
 
 def _row(
@@ -109,17 +111,29 @@ def _row(
     resource: Object | None,
     buckets: Buckets,
     now: datetime,
-    mirrors: dict[str, MirrorStatus],
+    all_mirrors: _Mirrors | None,
 ) -> Row:
     declared = declared_name(namespace.declarations.apply(InnoDBCluster(resource or {"metadata": {"name": name}})))
-    findings = judge_mirrors(mirrors, declared, now)
+    mirrors = (all_mirrors or {}).get(name, {})
+    findings = [] if all_mirrors is None else judge_mirrors(mirrors, declared, now)
     if resource or name in namespace.declarations.missing([]):
         row = _local_row(namespace, name, resource, buckets, now)
+    elif all_mirrors is None:
+        row = Row(namespace.name, name, notes=["the bucket with the state of its mirror cannot be read"])
+    elif _has_own_backups(namespace, name, buckets):
+        row = Row(namespace.name, name, Result(MISSING, now), notes=["it has backups here, but no InnoDBCluster"])
     else:
         row = Row(namespace.name, name, Result("mirror" if health(findings) == OK else health(findings)))
     row.notes += [finding.seen for finding in findings]
     row.mirrors = {each.name: each.until for each in mirrors.values()}
     return row
+
+
+def _has_own_backups(namespace: Namespace, name: str, buckets: Buckets) -> bool:
+    assert not isinstance(namespace.settings, str)
+    with suppress(StepError):
+        return bool(StoredCluster(buckets.manifests(namespace.settings), namespace.name, name).last_backup())
+    return False
 
 
 def _local_row(namespace: Namespace, name: str, resource: Object | None, buckets: Buckets, now: datetime) -> Row:

@@ -67,7 +67,9 @@ class Location:
 
     def verdict_store(self, own: Bucket, backups: Bucket) -> Bucket:
         """Return where the verifications of `backups`, which `open` has returned, are recorded."""
-        return pending_verdicts(own, backups) if self.from_bucket else backups
+        # Beside another namespace's own backups, a verdict would change what its pruning keeps.
+        is_of_neighbor = self.namespace != self.home and backups.prefix == own.prefix
+        return pending_verdicts(own, backups) if self.from_bucket or is_of_neighbor else backups
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,5 +1,6 @@
 """Opens a bucket that a Secret other than tiphys-s3 describes, and a folder of a bucket as if it were one."""
 
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -21,7 +22,7 @@ def settings_in(secret: str, values: Mapping[str, str]) -> Settings:
     try:
         return Settings.read(environment)
     except BadParameters as error:
-        raise BadParameters(str(error).replace(SECRET, secret).replace(CONFIG_MAP, secret)) from error
+        raise BadParameters(re.sub(f"{SECRET}|{CONFIG_MAP}", secret, str(error))) from error
 
 
 def open_other(secret: str, settings: Settings, *, may_write: bool = False, connections: int = 32) -> Bucket:

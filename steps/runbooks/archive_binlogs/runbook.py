@@ -2,7 +2,9 @@
 
 from steps.core.runbook import Declaration, Lock
 
-RUNBOOK = Declaration(name="archive-binlogs", lock=Lock("binlogs-{cluster}"), limited=False, account="tiphys-binlogs")
+RUNBOOK = Declaration(
+    name="archive-binlogs", lock=Lock("binlogs-{cluster}"), limited=False, account="tiphys-binlogs", never_ends=True
+)
 
 STEPS = {
     "archive-binlogs": (

@@ -47,9 +47,12 @@ def _check_only_mirrors(kube: Kube, cluster: str) -> list[Finding]:
     declarations = read_declarations(kube)
     if cluster in declarations.missing([]):
         return []
-    findings = check_mirrors(
-        absent_cluster(declarations, kube.namespace, cluster), catalog_or_error(), only_pulled=True
-    )
+    catalog = catalog_or_error()
+    findings = check_mirrors(absent_cluster(declarations, kube.namespace, cluster), catalog, only_pulled=True)
+    if findings and not isinstance(catalog, str) and catalog.of(cluster, kube.namespace):
+        seen = f"there is no InnoDBCluster {cluster}, but this namespace has its own backups of one"
+        action = "restore it, or remove its backups if it was deleted on purpose"
+        findings.insert(0, Finding("cluster", CRITICAL, seen, "a local cluster of this name may be lost", action))
     for finding in findings:
         log_finding(cluster, finding)
     return findings

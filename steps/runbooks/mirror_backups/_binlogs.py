@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 
 from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive
 from steps.backups.binlogs.archive.layout import HISTORY, Archive, Extent, archives_of, read_archive
@@ -45,7 +46,7 @@ class BinlogCopy:
         rejected = {}
         for name in (name for name in names if name not in self._finished):
             try:
-                self._update(name, backups)
+                self._update(name, backups, [other for other in names if other < name])
             # A time without a zone causes a TypeError when it is compared.
             except (DamagedSource, DamagedArchive, ObjectNotFound, TypeError) as error:
                 # A history without history.json is being created or pruned.
@@ -54,26 +55,31 @@ class BinlogCopy:
         self.rejected = rejected
 
     def _copy_of(self, name: str) -> HistoryCopy:
-        return self._copies.setdefault(name, HistoryCopy(self._sides.source, self._sides.mirror, []))
+        return self._copies.setdefault(name, HistoryCopy(self._sides.source, self._sides.mirror))
 
-    def _update(self, name: str, backups: Sequence[Backup]) -> None:
+    def _update(self, name: str, backups: Sequence[Backup], older: Sequence[str]) -> None:
         folder = f"{self._folder}{name}/"
         source = read_archive(self._sides.source, folder)
         if source.prefix != folder or source.history.id != name or not _HISTORY_ID.fullmatch(name):
             raise DamagedSource(f"{folder}{HISTORY} does not describe an original history in that folder")
         copy = self._copy_of(name)
         if not copy.parts:
-            self._check_new(source)
+            self._check_new(source, older)
         copy.update(source, backups)
         has_successor = copy.parts[-1] is not self.extents[-1]
         if has_successor:
             self._finished.add(name)
 
-    def _check_new(self, source: Archive) -> None:
+    def _check_new(self, source: Archive, older: Sequence[str]) -> None:
         """A restore chooses the newest history that began before its target, so a new one could hide a copied one."""
         history = source.history
         if history.created.tzinfo is None:
             raise DamagedSource(f"{history.name} has an impossible time")
-        for extent in self.extents:
+        extents = self.extents
+        for name in older:
+            if not self._copy_of(name).parts:
+                with suppress(DamagedArchive, ObjectNotFound):  # The copy of that history reports its damage.
+                    extents.append(read_archive(self._sides.source, f"{self._folder}{name}/").extent())
+        for extent in extents:
             if extent.archive.history.created <= history.created < extent.last.newest - CLOCK_TOLERANCE:
                 raise DamagedSource(f"{history.name} begins in the middle of {extent.archive.history.name}")

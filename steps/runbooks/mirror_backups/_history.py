@@ -39,8 +39,8 @@ def original_id(history: History) -> str:
 class HistoryCopy:
     """`parts` is what has arrived of one history: its first part, and any continuations."""
 
-    def __init__(self, source: Bucket, mirror: Bucket, parts: list[Extent]) -> None:
-        self.parts = parts
+    def __init__(self, source: Bucket, mirror: Bucket) -> None:
+        self.parts: list[Extent] = []
         self.copied = 0
         self._mirror = mirror
         self._copier = Copier(source, mirror, STREAMS)

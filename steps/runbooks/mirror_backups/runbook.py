@@ -9,6 +9,7 @@ RUNBOOK = Declaration(
     limited=False,
     dry_run="Lists the backups that it would copy and prune.",
     account="tiphys-binlogs",
+    never_ends=True,
 )
 
 STEPS = {

@@ -53,5 +53,5 @@ def _supervise(kube: Kube, runs: ClusterRuns) -> MirrorStatus | None:
     runs.ensure_mirror(kube.get("workflowtemplates", MIRROR))
     with closing(Bucket.from_environment()) as own:
         status = read_statuses(own, kube.namespace, runs.name).get(declared_name(runs.cluster))
-    runs.remove_silent_mirror(status.written if status else None)
+    runs.remove_silent(MIRROR, status.written if status else None)
     return status

@@ -104,10 +104,11 @@ class ClusterRuns:
         for run in self._running(MIRROR):
             self._remove(run, "the mirror is no longer declared")
 
-    def remove_silent_mirror(self, reported: datetime | None) -> None:
-        for run in self._running(MIRROR):
+    def remove_silent(self, template: str, reported: datetime | None, limit: timedelta = MAX_SILENCE) -> None:
+        """Delete the runs that have stopped reporting. The next reconciliation starts a replacement."""
+        for run in self._running(template):
             silence = self._now - max(reported or _created(run), _created(run))
-            if silence > MAX_SILENCE:
+            if silence > limit:
                 self._remove(run, f"it has written nothing for {silence.total_seconds():.0f} s")
 
     def _replace_outdated(self, template: Object, wanted: Object) -> None:
@@ -129,9 +130,7 @@ class ClusterRuns:
 
     def remove_silent_archivers(self, status: BinlogStatus) -> None:
         """Delete binlog archivers that have stopped writing. The next reconciliation starts a replacement."""
-        for run in self._running(ARCHIVE):
-            if min(status.silence, self._now - _created(run)) > MAX_SILENCE + status.max_lag:
-                self._remove(run, f"it has written nothing for {status.silence.total_seconds():.0f} s")
+        self.remove_silent(ARCHIVE, self._now - status.silence, MAX_SILENCE + status.max_lag)
 
     def ensure_backup(self, status: BinlogStatus) -> None:
         """Start a backup if the archive needs one. After a failed backup, retry with exponential backoff.

@@ -183,6 +183,15 @@ def test_damage_at_the_source_is_critical_and_leaves_the_copy(site, kind):
 
 
 @pytest.mark.variation
+def test_first_copy_rejects_a_history_that_would_hide_another(site):
+    site.made.interval = timedelta(hours=1)
+    add_overlapping_history(site, site.back_up())
+    with pytest.raises(FoundCritical, match="in the middle"):
+        site.mirror()
+    assert site.check_restorable() == site.made.last.newest
+
+
+@pytest.mark.variation
 def test_bad_requests_are_refused_before_anything_is_copied(site, kube, faulty):
     site.back_up()
     for options, message in (

@@ -25,6 +25,7 @@ from steps.orchestration.schedules._mirrors import mirror_verification
 from steps.runbooks.check_cluster.step import check_cluster
 from tests.help.backups.server import clear_bucket
 from tests.help.local.apiserver import object_of
+from tests.help.s3.pieces import GeneratedArchive
 from tests.help.s3.second_bucket import secret_values
 from tests.help.waiting import eventually
 from tiphys.cli import cli
@@ -71,6 +72,25 @@ def test_pushed_mirror_does_not_make_a_lost_cluster_healthy(site, tiphys):
     site.mirror()
     with pytest.raises(BadParameters, match="shop"):
         check()
+    assert json.loads(tiphys("clusters", "--json"))["clusters"][0]["health"]["status"] == "missing"
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("direction", ["from_bucket"])
+def test_pulled_mirror_does_not_hide_a_lost_cluster_of_the_same_name(site, tiphys):
+    site.back_up()
+    site.mirror()
+    GeneratedArchive(site.copy.root(site.copy.name), None, cluster="shop", days=1).back_up(0)
+    with pytest.raises(FoundCritical, match="no InnoDBCluster shop"):
+        check()
+    assert json.loads(tiphys("clusters", "--json"))["clusters"][0]["health"]["status"] == "missing"
+
+
+def test_verdict_is_not_stored_beside_the_backups_of_another_namespace(site):
+    own = site.source
+    for home, is_beside in (("tiphys", True), ("neighbor", False)):
+        location = Location(home, from_namespace="tiphys")
+        assert (location.verdict_store(own, location.within(own)) is own) == is_beside
 
 
 @pytest.mark.parametrize("direction", ["to_bucket", "from_bucket"])
