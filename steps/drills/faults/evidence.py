@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from steps.drills.faults.samples import SERVER_CONTAINER, GroupSnapshot, MemberSample, PodSample
 
@@ -186,6 +186,14 @@ def new_primary_writable(target: Target, evidence: Evidence) -> float | None:
 def target_pod_replaced(target: Target, evidence: Evidence) -> Proof | None:
     """Return proof that the target's pod was replaced or deleted, or None."""
     return pod_replaced(target.initial_pod, evidence)
+
+
+def _deleted_server_ended(target: Target, evidence: Evidence) -> Proof | None:
+    """Return proof that the target's pod was deleted and has stopped. A finalizer can keep it for minutes."""
+    terminating = replace(evidence, pods=[sample for sample in evidence.pods if sample.deleting])
+    return target_pod_replaced(target, evidence) or container_replaced(
+        target.initial_pod, SERVER_CONTAINER, terminating
+    )
 
 
 def pod_replaced(before: PodSample, evidence: Evidence) -> Proof | None:

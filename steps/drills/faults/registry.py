@@ -12,11 +12,11 @@ from steps.drills.faults.evidence import (
     Evidence,
     Proof,
     Target,
+    _deleted_server_ended,
     first_effect,
     left_group_at,
     new_primary,
     process_replaced,
-    target_pod_replaced,
 )
 from steps.drills.faults.fault import KILL, Fault, FaultContext, signal_server
 from steps.drills.faults.freeze import Freeze
@@ -78,8 +78,8 @@ class DeletePod(_GracefulShutdown):
         context.kube.delete("pods", target.pod, uid=target.initial_pod.uid)
 
     def proof(self, target: Target, evidence: Evidence) -> Proof | None:
-        """Return proof of the fault once the pod has a new UID and the member has left the group."""
-        return _require_group_exit(target, evidence, target_pod_replaced(target, evidence))
+        """Return proof of the fault once the deleted pod has stopped and the member has left the group."""
+        return _require_group_exit(target, evidence, _deleted_server_ended(target, evidence))
 
 
 class _ServerExit(Fault):

@@ -167,7 +167,7 @@ def test_unready_pod_is_not_proof() -> None:
     assert FAULTS["delete-pod"].proof(m.target, evidence) is None
 
 
-def test_pod_deletion_is_proven_only_by_a_new_uid() -> None:
+def test_pod_deletion_is_proven_by_a_new_uid_and_not_by_a_restart() -> None:
     m = measurement()
     assert FAULTS["delete-pod"].proof(m.target, m.evidence()) is None, "a container restart is not a pod deletion"
     replaced = measurement(pods=[*m.pods, story.replace_pod(m.pods[0], at=7.0, uid="uid-2")])
@@ -275,3 +275,11 @@ def test_switchover_keeps_redundancy_and_takes_effect_at_the_election() -> None:
     assert found.at("landed") == found.at("elected") == pytest.approx(story.FAULT_AT + 0.6, abs=0.15)
     page = render(evaluate(m, verified(m)))
     assert NEVER_LOST in page and ">kept<" in page
+
+
+def test_deleted_pod_that_a_finalizer_keeps_proves_the_fault_once_its_server_has_exited() -> None:
+    m = measurement()
+    terminating = m.target.initial_pod._replace(at=m.evidence().injected_at + 1, deleting=True)
+    exited = terminating._replace(ended=terminating.container, exit_code=0)
+    assert FAULTS["delete-pod"].proof(m.target, replace(m.evidence(), pods=[terminating])) is None
+    assert FAULTS["delete-pod"].proof(m.target, replace(m.evidence(), pods=[terminating, exited]))
