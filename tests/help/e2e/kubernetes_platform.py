@@ -27,6 +27,8 @@ DEFAULT_REQUEST = {"type": "Container", "defaultRequest": {"cpu": "100m"}}
 class KubernetesPlatform(Platform):
     """`home` is a temporary folder with a kubeconfig that selects the namespace."""
 
+    poll_seconds = 2  # A Workflow is large, and reading it costs a small cluster's API server much of its CPU.
+
     def __init__(self, home, options):
         super().__init__(home, network=0, webhook_port=WEBHOOK_PORT)
         self.options = options

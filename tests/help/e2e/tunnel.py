@@ -19,6 +19,8 @@ from tiphys.errors import ToolError
 CACHE_SECONDS = 1
 """The pods are listed at most this often, because all clients reconnect several times a second during an outage."""
 
+NOT_OF_A_RUN = "!workflows.argoproj.io/workflow"
+
 CLOSE_SECONDS = 1
 """containerd waits this long before it passes on the end of a forwarded connection."""
 
@@ -31,7 +33,7 @@ class Routes:
         self._turns = itertools.count()
         self._openings = []
         self._lock = threading.Lock()
-        self._listed = functools.lru_cache(2)(lambda resource, _period: api.list(resource))
+        self._listed = functools.lru_cache(2)(lambda resource, _period: api.list(resource, NOT_OF_A_RUN))
 
     def _list(self, resource):
         with self._lock:

@@ -74,6 +74,8 @@ class Finished:
 class Platform:
     """A local platform with its own home directory, network and webhook port."""
 
+    poll_seconds = 0.2
+
     def __init__(self, home: Path, network: int, webhook_port: int) -> None:
         self.home, self.network, self.webhook_port = home, network, webhook_port
         self.namespace = NAMESPACE
@@ -138,7 +140,7 @@ class Platform:
             workflow = self.kube.get("workflows", name)
             return Finished(workflow) if (workflow.get("status") or {}).get("phase") in FINAL_PHASES else None
 
-        return wait_for(finished, f"{name} to finish", timeout)
+        return eventually(finished, f"{name} to finish", timeout, interval=self.poll_seconds)
 
     def run(self, template: str, timeout: float = 600, **parameters: object) -> Finished:
         """Submit a template and return the finished run, even if it failed."""
