@@ -68,6 +68,7 @@ nav:
       - verify.md
       - prune.md
       - mirror.md
+      - standby.md
   - Recover:
       - which-recovery.md
       - wrong-rows.md

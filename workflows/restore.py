@@ -45,6 +45,7 @@ EXISTING = "{{workflow.parameters.create}} != true"
 PROCEEDS = "{{steps.find-backup.outputs.parameters.goes-on}} == true"
 COPY = PROCEEDS + " && '{{workflow.parameters.like}}' != ''"
 CLONE = PROCEEDS + " && '{{steps.find-backup.outputs.parameters.kind}}' == 'physical'"
+_GROW_TO = {"grow-to": "{{workflow.parameters.servers}}"}
 
 
 def build() -> WorkflowTemplate:
@@ -71,33 +72,41 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=[*form, *(parameters[name] for name in LAST)],
     ) as template:
-        find_container = container(
-            find_backup, s3=True, backup_key=True, size=READING
-        )  # `find_backup` may need extra memory to analyze the binlog archive.
-        clone_container = container(clone_backup, s3=True, backup_key=True, size=MOVING)
-        clone_container.service_account_name = "tiphys-clones"
-        copy_container = container(create_copy, s3=True, backup_key=True, size=READING)
-        deploy_container = container(deploy_cluster)
-        restore_container = container(restore, s3=True, backup_key=True, size=MOVING)
-        restore_container.name = "restore-backup"
-        grow_to = {"grow-to": "{{workflow.parameters.servers}}"}
-        # find-backup has no condition here, because some Argo versions hang if a step reads a skipped step's output.
-        with Steps(name="create-and-restore") as create:
-            call(find_backup, find_container)
-            for_clone = {"backup": _found("found"), "start-with": _found("servers")}
-            cloning = call(clone_backup, clone_container, when=CLONE, values=for_clone)
-            for_copy = {"backup": "found", "start-with": "servers", "version": "version", "mycnf": "overrides"}
-            values = {key: _found(name) for key, name in for_copy.items()}
-            copying = call(create_copy, copy_container, when=COPY, values=values)
-            from_backup = {name: _found(name) for name in ("version", "servers", "mycnf", "routers", "storage")}
-            deploying = call(deploy_cluster, deploy_container, when=PROCEEDS, values=from_backup)
-            call(restore, restore_container, values={**grow_to, "chosen": _found("found")})
-        for step, creator in ((cloning, clone_container), (copying, copy_container), (deploying, deploy_container)):
-            _pass_request(step, creator)
+        create, restore_container = _creation({})
         with Steps(name="restore"):
             Step(name="create-and-restore", template=create.name, when=CREATE)
-            call(restore, restore_container, when=EXISTING, values={**grow_to, "chosen": ""})
+            call(restore, restore_container, when=EXISTING, values={**_GROW_TO, "chosen": ""})
     return template
+
+
+def _creation(fixed: dict[str, str]) -> tuple[Steps, Container]:
+    """Add the steps that restore into a new cluster, and return them with the last one's container.
+
+    Args:
+        fixed: Values to use instead of the workflow's parameters.
+    """
+    # `find_backup` may need extra memory to analyze the binlog archive.
+    find_container = container(find_backup, s3=True, backup_key=True, size=READING)
+    clone_container = container(clone_backup, s3=True, backup_key=True, size=MOVING)
+    clone_container.service_account_name = "tiphys-clones"
+    copy_container = container(create_copy, s3=True, backup_key=True, size=READING)
+    deploy_container = container(deploy_cluster)
+    restore_container = container(restore, s3=True, backup_key=True, size=MOVING)
+    restore_container.name = "restore-backup"
+    # find-backup has no condition here, because some Argo versions hang if a step reads a skipped step's output.
+    with Steps(name="create-and-restore") as create:
+        call(find_backup, find_container, values=fixed)
+        for_clone = {"backup": _found("found"), "start-with": _found("servers")}
+        cloning = call(clone_backup, clone_container, when=CLONE, values=fixed | for_clone)
+        for_copy = {"backup": "found", "start-with": "servers", "version": "version", "mycnf": "overrides"}
+        values = {key: _found(name) for key, name in for_copy.items()}
+        copying = call(create_copy, copy_container, when=COPY, values=fixed | values)
+        from_backup = {name: _found(name) for name in ("version", "servers", "mycnf", "routers", "storage")}
+        deploying = call(deploy_cluster, deploy_container, when=PROCEEDS, values=fixed | from_backup)
+        call(restore, restore_container, values={**fixed, **_GROW_TO, "chosen": _found("found")})
+    for step, creator in ((cloning, clone_container), (copying, copy_container), (deploying, deploy_container)):
+        _pass_request(step, creator)
+    return create, restore_container
 
 
 def _pass_request(step: Step, creator: Container) -> None:

@@ -39,13 +39,16 @@ resources:
   - workflows/check-cluster.yaml
   - workflows/compare-members.yaml
   - workflows/create-database.yaml
+  - workflows/create-standby.yaml
   - workflows/cut-over.yaml
   - workflows/daily-prune-backups.yaml
+  - workflows/demote-cluster.yaml
   - workflows/deploy-cluster.yaml
   - workflows/dispatch-alerts.yaml
   - workflows/dispatch-failure.yaml
   - workflows/end-sessions.yaml
   - workflows/failover-drill.yaml
+  - workflows/follow-archive.yaml
   - workflows/game-day.yaml
   - workflows/guard-joins.yaml
   - workflows/import-sql.yaml
@@ -56,6 +59,7 @@ resources:
   - workflows/nightly-backup.yaml
   - workflows/node-drain-drill.yaml
   - workflows/notify-test.yaml
+  - workflows/promote-standby.yaml
   - workflows/prune-backups.yaml
   - workflows/purge-binlogs.yaml
   - workflows/reap-once.yaml

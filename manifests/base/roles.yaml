@@ -211,6 +211,22 @@ rules:
     resourceNames: ["tiphys-clusters"]
     verbs: ["get"]
 ---
+# A standby's follower needs this in addition to the role tiphys-binlogs. It reports in an annotation of the cluster,
+# and annotates a server's pod to make the operator rejoin it.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tiphys-standbys
+  labels:
+    app.kubernetes.io/part-of: tiphys
+rules:
+  - apiGroups: ["mysql.oracle.com"]
+    resources: ["innodbclusters"]
+    verbs: ["patch"]
+  - apiGroups: [""]
+    resources: ["pods"]
+    verbs: ["patch"]
+---
 # The step that restores a physical backup needs this in addition to the runbook role. It replaces the new cluster's
 # root password and deletes its donor Secret. The names vary, so RBAC cannot restrict the rule to those two Secrets.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -411,7 +427,7 @@ rules:
     resources: ["workflowtemplates"]
     resourceNames:
       ["backup", "verify-backup", "prune-backups", "game-day", "archive-binlogs", "compare-members", "guard-joins",
-       "mirror-backups"]
+       "mirror-backups", "follow-archive"]
     verbs: ["get"]
   # Delete replaces outdated or lost archivers. RBAC cannot restrict it to the runs of one template.
   - apiGroups: ["argoproj.io"]
@@ -705,6 +721,9 @@ subjects:
     namespace: tiphys
   - kind: ServiceAccount
     name: tiphys-binlogs
+    namespace: tiphys
+  - kind: ServiceAccount
+    name: tiphys-standbys
     namespace: tiphys
   - kind: ServiceAccount
     name: tiphys-incidents
@@ -1069,6 +1088,24 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: tiphys-binlogs
+    namespace: tiphys
+  - kind: ServiceAccount
+    name: tiphys-standbys
+    namespace: tiphys
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tiphys-standbys
+  labels:
+    app.kubernetes.io/part-of: tiphys
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tiphys-standbys
+subjects:
+  - kind: ServiceAccount
+    name: tiphys-standbys
     namespace: tiphys
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -44,6 +44,15 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 ---
+# For follow-archive.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: tiphys-standbys
+  namespace: tiphys
+  labels:
+    app.kubernetes.io/part-of: tiphys
+---
 # For incident-report, which only reads.
 apiVersion: v1
 kind: ServiceAccount

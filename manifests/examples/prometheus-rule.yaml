@@ -184,6 +184,16 @@ spec:
             mysql_cluster: '{{ $labels.cluster }}'
             namespace: '{{ $labels.cluster_namespace }}'
             severity: critical
+        - alert: TiphysStandbyFailing
+          annotations:
+            description: Run `tiphys clusters`, and `check-cluster` for the cure.
+            summary: '{{ $value }} standbys in {{ $labels.cluster_namespace }} are not ready for a promotion.'
+          expr: max by (cluster_namespace) (argo_workflows_tiphys_standbys_failing) > 0
+          for: "30m"
+          labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
+            severity: critical
         - alert: TiphysBinlogScheduleFailing
           annotations:
             description: Read the log of the last schedule-binlogs run, and check that the schedule is not suspended.

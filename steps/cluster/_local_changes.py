@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
 from steps.clients.mysql.connection import Connection, query
+from steps.cluster._activity.load import ACTION_DISABLED_SQL
 
 READ_ONLY_SECONDS = 3600
 """Time allowed for turning `super_read_only` on again, which waits for the applier's current statement."""
@@ -34,4 +35,5 @@ def _refuse_changes(server: Connection, earlier_role: str) -> None:
     query(server, "SET GLOBAL super_read_only = ON")
     was_elected = earlier_role != "PRIMARY" and query(server, _ROLE)[0][0] == "PRIMARY"
     if was_elected:
-        query(server, "SET GLOBAL read_only = OFF")
+        is_fenced = query(server, ACTION_DISABLED_SQL)
+        query(server, "SET GLOBAL super_read_only = OFF" if is_fenced else "SET GLOBAL read_only = OFF")

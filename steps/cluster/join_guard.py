@@ -44,7 +44,9 @@ AS_PRIMARY = (
 )
 """The end of a query that returns a row only on a primary that has a quorum."""
 _PRIMARY_SQL = (
-    "SELECT @@global.gtid_executed, @@global.group_replication_group_name, @@global.super_read_only,"
+    "SELECT @@global.gtid_executed,"
+    " IF(@@global.read_only AND NOT @@global.super_read_only, '', @@global.group_replication_group_name),"
+    " @@global.super_read_only,"
     f" GROUP_CONCAT(IF(member_state = 'RECOVERING', member_id, NULL)) {AS_PRIMARY}"
 )
 BACKUP_LOCK_SQL = (
@@ -133,6 +135,11 @@ class _Guard:
 
 
 def _tagged(gtids: str, group: str) -> GtidSet:
-    """Return the group's own tagged GTIDs. Others arrive by replication, and a write on a replica would be errant."""
-    prefix = f"{group.lower()}:"
-    return GtidSet({source: each for source, each in GtidSet.parse(gtids).parts.items() if source.startswith(prefix)})
+    """Return the group's own tagged GTIDs. Others arrive by replication, and a write on a replica would be errant.
+
+    For a standby, `group` is empty. It may write to the schema of Tiphys, so the tags of its source count too.
+    """
+    parts = GtidSet.parse(gtids).parts
+    return GtidSet(
+        {source: each for source, each in parts.items() if ":" in source and source.startswith(group.lower())}
+    )

@@ -17,7 +17,7 @@ from steps.core.report.text import WIDTH, wrapped
 NEXT = "next"
 """Name of the output."""
 HELP = "What to do next, as a JSON list, best first."
-CLAIMS = ("fenced", "sync-paused")
+CLAIMS = ("fenced", "sync-paused", "clients-stopped", "not-promoted")
 """Parameters that state something that only a person can know."""
 MAX_BYTES = 16_000
 """Size limit of the output. Argo stores each output three times in the Workflow object."""

@@ -50,6 +50,7 @@ from steps.core.parameters import (
     declared_default,
     describe,
 )
+from steps.core.runbook import declarations
 
 INPUTS = "/tmp/inputs"
 SCRATCH_VOLUME = "tiphys-scratch"
@@ -71,6 +72,9 @@ MUTEXES = "TIPHYS_MUTEXES"
 _ROLLBACK_WAIT = "steps.cluster.locks.queue:wait_for_rollback"
 RUNBOOK = "TIPHYS_RUNBOOK"
 """Environment variable with the name of the runbook whose output `next` the step writes."""
+_ON_STANDBY = "TIPHYS_ON_STANDBY"
+"""Environment variable that passes a custom runbook's `on_standby` to its steps."""
+_STANDBY_CHECK = "steps.cluster._standby.role:refuse_standby"
 _FOLLOW_UP = "steps.orchestration.diagnosis.follow_up:follow_up"
 CORRECT_THE_REQUEST = advice._CORRECT_THE_REQUEST
 
@@ -266,6 +270,7 @@ def _run(command: StepCommand, values: dict[str, Any]) -> None:
     try:
         with reporting_unchanged(unless=lambda: command.role != "preflight"):
             _wait_for_rollback(values)
+            _refuse_standby(values)
             outputs = None if _stops_for_approval(command, values) else command.call(**values)
     except StepError as error:
         error.outputs, error.advice = _conclude(command, values, error.outputs, error)
@@ -322,6 +327,15 @@ def _wait_for_rollback(values: dict[str, Any]) -> None:
     mutexes = os.environ.get(MUTEXES)
     if mutexes and not values.get("dry_run"):
         resolve_name(_ROLLBACK_WAIT)(values["namespace"], values["cluster"], mutexes.split(","))
+
+
+def _refuse_standby(values: dict[str, Any]) -> None:
+    """Refuse a fenced cluster, unless the runbook declares that it works on one. Exit handlers are not checked."""
+    runbook = os.environ.get(RUNBOOK)
+    if not (runbook and values.get("namespace") and values.get("cluster")) or _ON_STANDBY in os.environ:
+        return
+    if not (runbook in declarations() and declarations()[runbook].on_standby):
+        resolve_name(_STANDBY_CHECK)(values["namespace"], values["cluster"], runbook)
 
 
 def _stops_for_approval(command: StepCommand, values: dict[str, Any]) -> bool:

@@ -88,6 +88,7 @@ class Declaration:
         cures: Whether it can be one step towards the end of an incident, so that the diagnosis follows its success.
         during_move: Whether it may change data or disrupt servers while the cluster moves in from another server.
         never_ends: Whether a schedule keeps a run of it going. Such a run does not prevent an uninstallation.
+        on_standby: Whether it may run on a standby or a demoted cluster. Otherwise, its steps refuse one.
     """
 
     name: str
@@ -109,6 +110,7 @@ class Declaration:
     cures: bool = False
     during_move: bool = False
     never_ends: bool = False
+    on_standby: bool = False
 
     @property
     def needs_approval(self) -> bool:

@@ -37,6 +37,7 @@ class Row:
         resource: The InnoDBCluster with its declaration applied, if it exists.
         runs: The namespace's runs, except those of the backup schedules.
         mirrors: The time to which each mirror can recover, by its name.
+        standby: The role, the standby's ID and the age of the data, if the cluster does not take writes.
     """
 
     namespace: str
@@ -53,6 +54,7 @@ class Row:
     resource: Cluster | None = field(default=None, compare=False, repr=False)
     runs: Sequence[Object] = field(default=(), compare=False, repr=False)
     mirrors: dict[str, datetime | None] = field(default_factory=dict)
+    standby: dict[str, Any] | None = None
 
     def mark_unknown(self, reason: object, *fields: str) -> None:
         self.unknown.update(fields)
@@ -74,6 +76,7 @@ class Row:
             **{name: UNKNOWN if name in self.unknown else value for name, value in details.items()},
             "notes": list(dict.fromkeys(self.notes)),
             **({"next_backup": _iso(self.next_backup)} if self.next_backup else {}),
+            **({"standby": self.standby} if self.standby else {}),
             **({"move": self.move} if self.move else {}),
             **({"mirrors": {name: _iso(until) for name, until in self.mirrors.items()}} if self.mirrors else {}),
         }

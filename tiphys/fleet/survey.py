@@ -12,8 +12,10 @@ from steps.backups._mirror.checks import declared_name, judge_mirrors
 from steps.backups._mirror.status import MirrorStatus, mirrored_clusters, read_statuses
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
+from steps.cluster._standby.role import role_of
+from steps.cluster._standby.status import judge_role, status_of
 from steps.cluster.health.declared import judge_declaration
-from steps.cluster.health.finding import OK, UNKNOWN, health
+from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, health
 from steps.cluster.migration.record import Phase, active_move
 from steps.cluster.policy.backup_schedule import schedule_of
 from steps.cluster.policy.declared import CONFIG_MAP
@@ -149,6 +151,7 @@ def _local_row(namespace: Namespace, name: str, resource: Object | None, buckets
         row.notes += [finding.seen for finding in judge_declaration(namespace.declarations, InnoDBCluster(resource))]
         row.resource, row.runs = namespace.declarations.apply(InnoDBCluster(resource)), runs
         _add_schedules(row, row.resource, namespace, now)
+        _add_role(row, row.resource, now)
         if move := active_move(InnoDBCluster(resource)):
             is_measured = move.phase == Phase.FOLLOWING and move.status
             row.move = {"phase": move.phase, "lag": move.lag if is_measured else None, "at": move.status_at or None}
@@ -171,6 +174,15 @@ def _local_row(namespace: Namespace, name: str, resource: Object | None, buckets
     if row.health.outcome == OK and (row.unknown or namespace.declarations.error):
         row.health = replace(row.health, outcome=UNKNOWN)
     return row
+
+
+def _add_role(row: Row, resource: InnoDBCluster, now: datetime) -> None:
+    if findings := judge_role(resource, now.timestamp()):
+        role = role_of(resource)
+        row.standby = {"role": role.phase, "id": role.standby_id, "age": status_of(resource).age(now.timestamp())}
+        row.notes += [finding.seen for finding in findings]
+        if health(findings) == CRITICAL or (health(findings) != OK and row.health.outcome == OK):
+            row.health = Result(health(findings), now)
 
 
 def _add_schedules(row: Row, resource: InnoDBCluster, namespace: Namespace, now: datetime) -> None:

@@ -237,6 +237,15 @@ ALERTS = (
         "Run `tiphys clusters` to see the cause, and read the log of `mirror-backups`.",
     ),
     Alert(
+        "TiphysStandbyFailing",
+        f"{by_namespace(series('tiphys_standbys_failing'))} > 0",
+        "critical",
+        "30m",
+        "A standby has been behind, stopped or diverged for 30 minutes, or a demoted cluster has followed no source.",
+        "{{ $value }} standbys in {{ $labels.cluster_namespace }} are not ready for a promotion.",
+        "Run `tiphys clusters`, and `check-cluster` for the cure.",
+    ),
+    Alert(
         "TiphysBinlogScheduleFailing",
         f"({schedule_age()} > 900 and {by_namespace(series('tiphys_binlog_clusters'))} > 0) or {schedule_age()} > 4500",
         "warning",

@@ -191,6 +191,15 @@ PANELS = (
         "Failing mirrors", "timeseries", [(_of_namespace("tiphys_mirrors_failing"), "{{cluster_namespace}}")], limit=1
     ),
     Panel(
+        "Lag of standbys",
+        "timeseries",
+        [(_of_namespace("tiphys_standby_lag_seconds"), "{{cluster_namespace}}")],
+        unit="s",
+    ),
+    Panel(
+        "Failing standbys", "timeseries", [(_of_namespace("tiphys_standbys_failing"), "{{cluster_namespace}}")], limit=1
+    ),
+    Panel(
         "Clusters that archive binlogs",
         "timeseries",
         [(_of_namespace("tiphys_binlog_clusters"), "{{cluster_namespace}}")],

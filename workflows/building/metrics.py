@@ -302,6 +302,8 @@ METRICS = (
         for name, result, meaning in (
             ("tiphys_mirror_lag_seconds", "mirror-lag-seconds", "Largest age of a declared mirror's data, in seconds."),
             ("tiphys_mirrors_failing", "failing-mirrors", "Mirrors that are behind, stopped or have a damaged source."),
+            ("tiphys_standby_lag_seconds", "standby-lag-seconds", "Largest age of a standby's data beyond its delay."),
+            ("tiphys_standbys_failing", "failing-standbys", "Standbys that are behind, stopped or diverged."),
         )
     ),
     Metric(

@@ -12,12 +12,12 @@ from hera.workflows.models import (
     WorkflowSpec,
 )
 
-from steps.core.declare import StepCommand
+from steps.core.declare import _ON_STANDBY, StepCommand
 from steps.core.parameters import Parameter as StepParameter
 from steps.core.runbook import Declaration, Lock, declarations
 from workflows.building import metrics
 from workflows.building.advice import add_advice
-from workflows.building.containers import PART_OF
+from workflows.building.containers import PART_OF, add_variables, has_target
 from workflows.building.locks import add_locks
 from workflows.building.notify import add_notifications
 from workflows.building.overrides import IndependentTemplate
@@ -78,6 +78,9 @@ class _NotifyingTemplate(IndependentTemplate):
         add_locks(self.declaration, spec)
         add_notifications(str(self.name), spec)
         add_advice(str(self.name), spec)
+        if self.declaration.on_standby and self.name not in declarations():
+            for template in filter(has_target, spec.templates or []):
+                add_variables(template, {_ON_STANDBY: "true"})
 
 
 def runbook(

@@ -14,6 +14,7 @@ from contextlib import contextmanager, nullcontext, suppress
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql._schemas import READ_ONLY_SCHEMAS
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, refuses_statement, session
+from steps.cluster._standby.role import role_of
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.events.status import Event, GroupEvents, read_group_events, set_status
 from steps.cluster.login import find_login
@@ -87,7 +88,7 @@ def enable_events(kube: Kube, name: str, *, only_recorded: bool = True) -> list[
         StepError: MySQL refused to enable an event. The others are enabled.
     """
     cluster = kube.find_cluster(name)
-    if cluster is None or (only_recorded and not recorded_events(cluster)):
+    if cluster is None or not role_of(cluster).is_primary or (only_recorded and not recorded_events(cluster)):
         return []
     credentials, recorded = find_login(kube, cluster).credentials, recorded_events(cluster)
     found = _read(kube, cluster, credentials)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from steps.clients.mysql.connection import Credentials
+from steps.cluster._standby.role import role_of
 from steps.cluster.events.handover import enabling_advice, recorded_events
 from steps.cluster.events.status import read_group_events
 from steps.cluster.health.finding import WARNING, Finding, first, unknown
@@ -18,7 +19,7 @@ _MOST_COMMANDS = 5
 def check_events(snapshot: ClusterSnapshot, credentials: Credentials, namespace: str, timeout: float) -> list[Finding]:
     """Return a warning about the events that a repair can enable, and one about those that a person must judge."""
     cluster = snapshot.cluster
-    if snapshot.cluster_set.is_replica:
+    if snapshot.cluster_set.is_replica or not role_of(cluster).is_primary:
         return []
     try:
         events = read_group_events(snapshot.topology, credentials, recorded_events(cluster), timeout)

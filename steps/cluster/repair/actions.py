@@ -42,6 +42,7 @@ def take(kube: Kube, credentials: Credentials, survey: Survey, action: Action) -
             raise Temporary(f"The address of {action.pod} now belongs to another server.")
         if status.has_move_channel and action.kind in (Kind.BOOTSTRAP, Kind.REJOIN):
             remove_channel(connection, MOVE_CHANNEL)
+            remove_channel(connection)
         match action.kind:
             case Kind.RESET:
                 reset_variables(connection)

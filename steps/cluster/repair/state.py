@@ -135,6 +135,7 @@ class Survey:
         archived: The transactions in the binlog archive, or None if there is no archive or it was not read.
         late_writes: If only one server with data responds, its own transactions after the last one of the group.
         move_uuids: The UUIDs of the transactions that the group has received from the source of a move.
+        is_standby: Whether the cluster is meant to be fenced. `move_uuids` then has the UUIDs of its sources.
     """
 
     cluster: str
@@ -147,6 +148,7 @@ class Survey:
     archived: GtidSet | None = None
     late_writes: GtidSet = field(default_factory=GtidSet)
     move_uuids: tuple[str, ...] = ()
+    is_standby: bool = False
 
     @property
     def server_uuids(self) -> set[str]:

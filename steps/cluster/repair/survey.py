@@ -14,6 +14,7 @@ from steps.clients.mysql.binlog.recent_commits import latest, read_recent_commit
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster._activity.load import ACTION_DISABLED_SQL
+from steps.cluster._standby.role import role_of
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import query_metadata, read_cluster_set
 from steps.cluster.divergence import compare_members
@@ -23,7 +24,7 @@ from steps.cluster.login import router_login
 from steps.cluster.migration.record import last_move
 from steps.cluster.migration.status import CHANNEL as MOVE_CHANNEL
 from steps.cluster.operator.registered import INSTANCES_SQL
-from steps.cluster.repair._fence import FENCE
+from steps.cluster.repair._fence import FENCE, as_standby
 from steps.cluster.repair.errant import with_uuids
 from steps.cluster.repair.lockout import LOCK_TIMEOUT, read_lockouts, try_write
 from steps.cluster.repair.pods import judge_pod, node_problem
@@ -120,7 +121,7 @@ class Surveyor:
             archived=self._archived,
             move_uuids=(move.id, move.server) if (move := last_move(resource)) else (),
         )
-        return self._with_comparisons(survey)
+        return self._with_comparisons(survey if role_of(resource).is_primary else as_standby(survey))
 
     def differs(self, survey: Survey, first: str, second: str) -> bool:
         """Return whether two servers have different recent transactions under the same GTIDs."""

@@ -112,6 +112,12 @@ def outsider_advice(survey: Survey, plan: Plan, resources: Resources, namespace:
             return [*first, rebuild_advice(survey.cluster, replace(each, reason=resources.absent[each.pod]))]
         if status.channels or status.peers:
             return [then_check("Remove that cause", reason, survey.cluster, namespace)]
+        if status.has_move_channel and survey.is_standby:
+            return [
+                submit(
+                    "schedule-binlogs-once", f"The operator refuses {each.pod} until a follower removes its channel."
+                )
+            ]
         if status.has_move_channel and survey.move_uuids:
             return [submit("reap-once", f"The operator refuses {each.pod} until the channel of the move is removed.")]
         is_new = status.uptime < 60 * OVERDUE_MINUTES and each.pod not in replaced(survey, plan.source)

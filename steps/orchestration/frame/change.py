@@ -21,6 +21,8 @@ from typing import Any, ClassVar, Generic, TypeVar, cast
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import Credentials
 from steps.cluster import client
+from steps.cluster._standby.fence import changing_standby
+from steps.cluster._standby.role import role_of
 from steps.cluster._switching.pending import wait_for_group_action
 from steps.cluster._switching.review import review_switch
 from steps.cluster._switching.rules import SwitchRules
@@ -426,6 +428,8 @@ class Change(ABC, Generic[Options, Outputs, Found]):
     def _change(self, plan: Plan[Found]) -> None:
         found = cast(Found, plan.found)
         with self._locked(plan), self._collecting_history(), ExitStack() as stack:
+            if self.declaration.joins_members or self.declaration.moves_primary:
+                stack.enter_context(self._without_follower())
             if self.declaration.joins_members:
                 stack.enter_context(guarding_joins(self.kube, self.cluster))
             if self.declaration.moves_primary:
@@ -445,6 +449,10 @@ class Change(ABC, Generic[Options, Outputs, Found]):
             self.conclude(found)
             if self.declaration.joins_members:
                 self._check_joined_members()
+
+    def _without_follower(self) -> AbstractContextManager[object]:
+        is_fenced = self.declaration.on_standby and role_of(self.resource).must_be_fenced
+        return changing_standby(self.kube, self.cluster) if is_fenced else nullcontext()
 
     @contextmanager
     def _collecting_history(self) -> Iterator[None]:

@@ -8,6 +8,7 @@ from contextlib import contextmanager, suppress
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from steps.cluster._standby.role import role_of
 from steps.cluster._switching.rules import LONG_PAUSE_SECONDS
 from steps.cluster.primary import primary_session
 from steps.cluster.topology import read_topology
@@ -42,7 +43,7 @@ class MeasuredChange(Change[Options, Outputs, Found], MeasuredRun):
     Attributes:
         interval: Seconds between the writes of each client.
         completed: The start of a sentence that says that the change itself succeeded.
-        measures: Whether the clients run. They do not if the option or the plan says so.
+        measures: Whether the clients run. They do not if the option or the plan says so, nor on a standby.
     """
 
     interval = RESTART_INTERVAL_SECONDS
@@ -68,7 +69,7 @@ class MeasuredChange(Change[Options, Outputs, Found], MeasuredRun):
 
     def _own_plan(self) -> Plan[Found]:
         plan = super()._own_plan()
-        self.measures = self.measures and plan.measures
+        self.measures = self.measures and plan.measures and role_of(self.resource).is_primary
         return plan
 
     def _shared_refusals(self, found: Found | None = None) -> list[str]:

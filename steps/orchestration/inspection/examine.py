@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from dataclasses import dataclass, replace
 
 from steps.backups._mirror.checks import check_mirrors
@@ -11,6 +12,8 @@ from steps.backups.status.binlog_checks import read_archiving
 from steps.backups.status.last_run import check_last_backup
 from steps.backups.status.max_age import read_backup_limit
 from steps.backups.status.volume import check_backup_volume
+from steps.cluster._standby.role import role_of
+from steps.cluster._standby.status import judge_role
 from steps.cluster.client import Kube
 from steps.cluster.health._certificates import check_certificates
 from steps.cluster.health._replicas import check_replicas
@@ -74,6 +77,8 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
     credentials = login.credentials
     snapshot = read_settled_cluster(kube, cluster, credentials, seconds=REGISTRATION_SECONDS)
     servers = read_servers(server_addresses(snapshot.servers), credentials, timeout)
+    if not role_of(snapshot.cluster).is_primary:
+        servers = [replace(each, recovery_channel=False) for each in servers]  # That channel is the follower's.
     config, config_error = read_config(kube, cluster)
     declarations = read_declarations(kube)
     resource = declarations.apply(snapshot.cluster)
@@ -109,6 +114,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         join_guard=check_join_guard(resource, snapshot.topology, credentials, timeout),
         certificates=check_certificates(kube, resource, servers),
         mirrors=check_mirrors(resource, backups),
+        standby=judge_role(resource, time.time()),
         replicas=check_replicas(kube, snapshot, credentials, timeout),
     )
 

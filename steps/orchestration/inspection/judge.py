@@ -55,6 +55,7 @@ class Inspection:
     certificates: Sequence[Finding] = ()
     replicas: Sequence[Finding] = ()
     mirrors: Sequence[Finding] = ()
+    standby: Sequence[Finding] = ()
 
 
 BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
@@ -118,6 +119,7 @@ DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
     "protection": lambda inspection: [*inspection.backup_volume, *judge_backups(inspection.protection)],
     "binlogs": lambda inspection: judge_archiving(inspection.archiving, inspection.protection),
     "mirrors": lambda inspection: list(inspection.mirrors),
+    "standby": lambda inspection: list(inspection.standby),
     "recovery": lambda inspection: judge_recovery(inspection.servers),
     "XA transactions": lambda inspection: judge_prepared(inspection.servers),
     "declaration": lambda inspection: list(inspection.declaration),

@@ -6,6 +6,7 @@ reset it. If the label is removed anyway, the CronWorkflow runs within a minute 
 
 from __future__ import annotations
 
+from steps.cluster._standby.role import role_of
 from steps.cluster.client import Kube
 from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
@@ -30,7 +31,12 @@ def set_idle(kube: Kube, *, idle: bool) -> None:
         log("schedule-interval-not-changed", schedule=SCHEDULE, why=str(error))
 
 
+def _has_second_site(kube: Kube) -> bool:
+    """Return whether a mirror or a follower must be supervised."""
+    return bool(select_mirrors(kube)) or any(role_of(each).must_be_fenced for each in kube.clusters())
+
+
 def resume_if_needed(kube: Kube) -> None:
     """Restore the schedule's normal interval. `reap` calls this, because it runs more often than the idle schedule."""
-    if any(select_clusters(kube, label)[0] for label in (BINLOGS_LABEL, JOIN_GUARD)) or select_mirrors(kube):
+    if any(select_clusters(kube, label)[0] for label in (BINLOGS_LABEL, JOIN_GUARD)) or _has_second_site(kube):
         set_idle(kube, idle=False)

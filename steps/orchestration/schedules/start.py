@@ -10,6 +10,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import FAILED, INSTANCE_LABEL, phase_of
+from steps.cluster._standby.role import FOLLOW
 from steps.cluster.client import Kube
 from steps.cluster.policy._mirror import MIRROR
 from steps.cluster.policy.declared import CONFIG_MAP, read_declarations
@@ -33,6 +34,7 @@ COMPARE_LABEL = "tiphys.dev/compare-members"
 FIXED_PARAMETERS: Mapping[str, Mapping[str, str]] = {
     ARCHIVE: {},
     GUARD: {},
+    FOLLOW: {},
     BACKUP: {},
     VERIFY: {"backup": "latest"},
     PRUNE: {"dry-run": "false"},

@@ -3,7 +3,12 @@
 from steps.core.runbook import Declaration, Lock
 
 RUNBOOK = Declaration(
-    name="archive-binlogs", lock=Lock("binlogs-{cluster}"), limited=False, account="tiphys-binlogs", never_ends=True
+    name="archive-binlogs",
+    lock=Lock("binlogs-{cluster}"),
+    limited=False,
+    account="tiphys-binlogs",
+    never_ends=True,
+    on_standby=True,
 )
 
 STEPS = {

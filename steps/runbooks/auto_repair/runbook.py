@@ -2,7 +2,9 @@
 
 from steps.core.runbook import REPAIR_PRIORITY, Declaration, Lock
 
-RUNBOOK = Declaration(name="auto-repair", lock=Lock("auto-repair-{cluster}"), limited=False, priority=REPAIR_PRIORITY)
+RUNBOOK = Declaration(
+    name="auto-repair", lock=Lock("auto-repair-{cluster}"), limited=False, priority=REPAIR_PRIORITY, on_standby=True
+)
 
 STEPS = {
     "auto-repair": ("steps.runbooks.auto_repair.step:auto_repair", "Start the cures that a cluster allows."),

@@ -8,6 +8,7 @@ RUNBOOK = Declaration(
     account="tiphys-backups",
     # With `include`, `exclude` or `allow-diverged`, a caller could make an empty or diverged backup the newest.
     webhook=("cluster", "parallel", "method", "server", "rate-limit", "lock-timeout", "memory"),
+    on_standby=True,
 )
 
 STEPS = {

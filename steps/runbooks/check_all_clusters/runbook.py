@@ -2,7 +2,7 @@
 
 from steps.core.runbook import NO_LOCK, Declaration
 
-RUNBOOK = Declaration(name="check-all-clusters-once", lock=NO_LOCK, limited=False)
+RUNBOOK = Declaration(name="check-all-clusters-once", lock=NO_LOCK, limited=False, on_standby=True)
 
 STEPS = {
     "check-all-clusters": (

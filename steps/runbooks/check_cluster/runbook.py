@@ -2,7 +2,9 @@
 
 from steps.core.runbook import NO_LOCK, Declaration
 
-RUNBOOK = Declaration(name="check-cluster", lock=NO_LOCK, limited=False, webhook=("cluster", "fail-on", "print-json"))
+RUNBOOK = Declaration(
+    name="check-cluster", lock=NO_LOCK, limited=False, webhook=("cluster", "fail-on", "print-json"), on_standby=True
+)
 
 STEPS = {
     "check-cluster": ("steps.runbooks.check_cluster.step:check_cluster", "Check a cluster's health."),

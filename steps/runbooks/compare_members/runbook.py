@@ -7,6 +7,7 @@ RUNBOOK = Declaration(
     lock=BACKUP,
     dry_run="Lists the members and the tables that would be read.",
     account="tiphys-comparisons",
+    on_standby=True,
 )
 
 STEPS = {

@@ -2,7 +2,7 @@
 
 from steps.core.runbook import NO_LOCK, Declaration
 
-RUNBOOK = Declaration(name="dispatch-failure", lock=NO_LOCK, limited=False, account="tiphys-alerts")
+RUNBOOK = Declaration(name="dispatch-failure", lock=NO_LOCK, limited=False, account="tiphys-alerts", on_standby=True)
 
 STEPS = {
     "dispatch-failure": (

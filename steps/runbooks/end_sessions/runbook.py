@@ -11,6 +11,7 @@ RUNBOOK = Declaration(
     approval=True,
     cures=True,
     during_move=True,
+    on_standby=True,
 )
 
 STEPS = {

@@ -9,6 +9,7 @@ RUNBOOK = Declaration(
     limited=False,
     account="tiphys-incidents",
     webhook=("cluster", "reason", "since", "wait-seconds"),
+    on_standby=True,
 )
 
 STEPS = {

@@ -19,6 +19,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import StorageFull
 from steps.core.errors import Refused
 from steps.core.report.text import join_names
+from steps.orchestration._standby.records import record_keys
 from steps.runbooks.mirror_backups._audit import MAX_CHANGES, Audit
 from steps.runbooks.mirror_backups._backups import copy_backup, in_copy_order
 from steps.runbooks.mirror_backups._binlogs import BinlogCopy
@@ -69,6 +70,7 @@ class Mirror:
         self._policy = policy
         self._last = last
         self._rejected: list[str] = []
+        self._switch_records: set[str] = set()
         self._audit = Audit(sides, last.changed, last.audited)
         self.survey = self._read_survey()
         self.binlogs = BinlogCopy(sides)
@@ -144,7 +146,15 @@ class Mirror:
         self.survey = self._read_survey()
 
     def copy_binlogs(self) -> None:
+        self._copy_switch_records()  # A standby takes a current archive as proof that it has seen any revocation.
         self.binlogs.run_pass(self.backups, self.survey.left_out)
+
+    def _copy_switch_records(self) -> None:
+        source, mirror = self.sides.source, self.sides.mirror
+        for key in record_keys(source, f"{self.sides.namespace}/{self.sides.cluster}"):
+            if key not in self._switch_records and not mirror.keys(key):
+                mirror.put_new(key, source.get(key))
+            self._switch_records.add(key)
 
     def audit(self) -> None:
         self._audit.run(self.backups, self.binlogs.extents)

@@ -10,6 +10,7 @@ RUNBOOK = Declaration(
     dry_run="Lists the backups that it would copy and prune.",
     account="tiphys-binlogs",
     never_ends=True,
+    on_standby=True,
 )
 
 STEPS = {

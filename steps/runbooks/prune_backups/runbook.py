@@ -9,6 +9,7 @@ RUNBOOK = Declaration(
     account="tiphys-backups",
     # A caller can prune with the cluster's retention rules, but cannot override them or adopt data.
     webhook=("cluster", "dry-run"),
+    on_standby=True,
 )
 
 STEPS = {

@@ -11,6 +11,7 @@ RUNBOOK = Declaration(
     dry_run=PREFLIGHT,
     cures=True,
     during_move=True,
+    on_standby=True,
 )
 
 STEPS = {

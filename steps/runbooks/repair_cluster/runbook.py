@@ -16,6 +16,7 @@ RUNBOOK = Declaration(
     cluster_lock=True,
     cures=True,
     during_move=True,
+    on_standby=True,
 )
 
 STEPS = {

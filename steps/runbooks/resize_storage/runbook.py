@@ -16,6 +16,7 @@ RUNBOOK = Declaration(
     during_move=True,
     dry_run=PREFLIGHT,
     account="tiphys-resizes",
+    on_standby=True,
 )
 
 STEPS = {

@@ -9,6 +9,7 @@ RUNBOOK = Declaration(
     work_tables=True,
     dry_run=PREFLIGHT,
     webhook=("cluster", "method", "since", "member-timeout-seconds", "measure", "dry-run"),
+    on_standby=True,
 )
 
 STEPS = {

@@ -9,6 +9,7 @@ RUNBOOK = Declaration(
     cluster_lock=True,
     dry_run=PREFLIGHT,
     webhook=("cluster", "servers", "routers", "delete-claims", "dry-run", "timeout-seconds"),
+    on_standby=True,
 )
 
 STEPS = {

@@ -18,8 +18,8 @@ from steps.runbooks.schedule_binlogs.runs import ClusterRuns, live_runs
 
 
 @dataclass
-class Mirrors:
-    """The result of one reconciliation. A mirror's error does not affect the other mirrors or the archivers."""
+class Supervised:
+    """The result of reconciling the mirrors or the followers. The error of one does not affect any other run."""
 
     failing: int = 0
     lag_seconds: float = 0
@@ -27,8 +27,8 @@ class Mirrors:
     problems: list[str] = field(default_factory=list)
 
 
-def reconcile_mirrors(kube: Kube, now: datetime) -> Mirrors:
-    declarations, result = read_declarations(kube), Mirrors()
+def reconcile_mirrors(kube: Kube, now: datetime) -> Supervised:
+    declarations, result = read_declarations(kube), Supervised()
     declared = with_mirror(declarations, kube.clusters(), kube.namespace)
     live = live_runs(kube, f"{TEMPLATE_LABEL}={MIRROR},{TRIGGER_LABEL}=schedule")
     for name in {run["metadata"]["labels"].get(CLUSTER_LABEL, "") for run in live} - {each.name for each in declared}:
@@ -50,7 +50,7 @@ def reconcile_mirrors(kube: Kube, now: datetime) -> Mirrors:
 
 
 def _supervise(kube: Kube, runs: ClusterRuns) -> MirrorStatus | None:
-    runs.ensure_mirror(kube.get("workflowtemplates", MIRROR))
+    runs.ensure_running(kube.get("workflowtemplates", MIRROR))
     with closing(Bucket.from_environment()) as own:
         status = read_statuses(own, kube.namespace, runs.name).get(declared_name(runs.cluster))
     runs.remove_silent(MIRROR, status.written if status else None)

@@ -13,6 +13,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import OVER, instance_labels
+from steps.cluster._standby.role import CREATE, role_of
 from steps.cluster.client import Kube
 from steps.cluster.policy._mirror import MIRROR
 from steps.cluster.resource import Cluster
@@ -71,6 +72,8 @@ class ClusterRuns:
         No archiver may start until the restore ends, because it would mistake the backup's GTIDs for a gap in the
         archive.
         """
+        if self._running(CREATE) and not role_of(self.cluster).standby_id:
+            return True
         return any(arguments_of(run).get("create") == "true" for run in self._running("restore"))
 
     @property
@@ -94,8 +97,8 @@ class ClusterRuns:
             raise
         self._replace_outdated(template, wanted)
 
-    def ensure_mirror(self, template: Object) -> None:
-        """Ensure that the declared mirror is running. If its annotation is invalid, a running one is left as it is."""
+    def ensure_running(self, template: Object) -> None:
+        """Ensure that a mirror or a follower is running. If its annotation is invalid, a running one is kept."""
         wanted = self._new_run(template, self.cluster)
         _check_arguments(wanted, self._kube.namespace)
         self._replace_outdated(template, wanted)

@@ -18,10 +18,10 @@ from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
-from steps.orchestration.schedules._mirrors import select_mirrors
-from steps.orchestration.schedules.idle import set_idle
+from steps.orchestration.schedules.idle import _has_second_site, set_idle
 from steps.orchestration.schedules.start import ARCHIVE, GUARD, ScheduleProblem, select_clusters
 from steps.runbooks.schedule_binlogs._mirrors import reconcile_mirrors
+from steps.runbooks.schedule_binlogs._standbys import reconcile_standbys
 from steps.runbooks.schedule_binlogs.runs import ClusterRuns, live_runs
 
 
@@ -46,6 +46,12 @@ class ScheduleBinlogsOutputs:
     mirror_lag_seconds: float = parameter(
         "Largest age of the time to which a declared mirror can recover, in seconds.", is_global=True, default=0
     )
+    failing_standbys: int = parameter(
+        "Number of fenced clusters that are behind, have diverged or follow no source.", is_global=True, default=0
+    )
+    standby_lag_seconds: float = parameter(
+        "Largest age of a standby's data beyond its delay, in seconds.", is_global=True, default=0
+    )
 
 
 @step("schedule-binlogs")
@@ -56,7 +62,7 @@ def schedule_binlogs(namespace: str) -> ScheduleBinlogsOutputs:
     The archiver's parameters, such as max-lag-seconds=30, come from the cluster's annotation
     tiphys.dev/archive-binlogs. The step also starts a backup if the archive has no base backup, or if a gap or fork
     in the binlogs is newer than every backup. Clusters labelled tiphys.dev/join-guard: "on" get a join guard, and
-    those with the annotation tiphys.dev/mirror-backups get a mirror.
+    those with the annotation tiphys.dev/mirror-backups get a mirror. Each standby gets a follower.
     """
     return reconcile(client.connect(namespace), datetime.now(UTC))
 
@@ -67,19 +73,21 @@ def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:
     Raises:
         ScheduleProblem: Reconciliation failed for a cluster. The other clusters were still processed.
     """
+    standbys = reconcile_standbys(kube, now)
     outputs, problems = _reconcile_archivers(kube, now)
     mirrors = reconcile_mirrors(kube, now)
-    runs = " ".join([*outputs.runs.split(), *mirrors.started])
+    runs = " ".join([*outputs.runs.split(), *mirrors.started, *standbys.started])
     outputs = replace(outputs, runs=runs, failing_mirrors=mirrors.failing, mirror_lag_seconds=mirrors.lag_seconds)
-    if problems or mirrors.problems:
-        raise ScheduleProblem(" ".join([*problems, *mirrors.problems]), outputs=outputs)
+    outputs = replace(outputs, failing_standbys=standbys.failing, standby_lag_seconds=standbys.lag_seconds)
+    if problems := [*problems, *mirrors.problems, *standbys.problems]:
+        raise ScheduleProblem(" ".join(problems), outputs=outputs)
     return outputs
 
 
 def _reconcile_archivers(kube: Kube, now: datetime) -> tuple[ScheduleBinlogsOutputs, list[str]]:
     resources, problems = select_clusters(kube, BINLOGS_LABEL)
     guarded, guards = select_clusters(kube, JOIN_GUARD)[0], list[str]()
-    set_idle(kube, idle=not (resources or guarded or select_mirrors(kube)))
+    set_idle(kube, idle=not (resources or guarded or _has_second_site(kube)))
     live = live_runs(kube) if resources or guarded else []
     for resource in guarded:
         runs = ClusterRuns(kube, resource, live, now)

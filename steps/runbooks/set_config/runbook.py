@@ -13,6 +13,7 @@ RUNBOOK = Declaration(
     account="tiphys-config",
     # `settings` accepts any server option, so callers may only reapply the stored configuration.
     webhook=("cluster", "member-timeout-seconds", "dry-run"),
+    on_standby=True,
 )
 
 STEPS = {

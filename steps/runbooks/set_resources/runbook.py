@@ -17,6 +17,7 @@ RUNBOOK = Declaration(
     work_tables=True,
     dry_run=PREFLIGHT,
     account="tiphys-resources",
+    on_standby=True,
 )
 
 STEPS = {

@@ -2,7 +2,9 @@
 
 from steps.core.runbook import NO_LOCK, Declaration
 
-RUNBOOK = Declaration(name="start-for-clusters", lock=NO_LOCK, limited=False, account="tiphys-schedules")
+RUNBOOK = Declaration(
+    name="start-for-clusters", lock=NO_LOCK, limited=False, account="tiphys-schedules", on_standby=True
+)
 
 STEPS = {
     "start-for-clusters": (

@@ -13,6 +13,7 @@ RUNBOOK = Declaration(
     work_tables=True,
     dry_run=PREFLIGHT,
     webhook=("cluster", "to", "measure", "transaction-seconds", "timeout-seconds", "dry-run", "off-node"),
+    on_standby=True,
 )
 
 STEPS = {

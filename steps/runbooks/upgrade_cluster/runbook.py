@@ -14,6 +14,7 @@ RUNBOOK = Declaration(
     account="tiphys-upgrades",
     # Only a manual run may accept an irreversible change, skip the backup, or confirm that GitOps is paused.
     webhook=("cluster", "version", "make-backup", "measure", "dry-run", "member-timeout-seconds"),
+    on_standby=True,
 )
 
 STEPS = {

@@ -11,6 +11,7 @@ RUNBOOK = Declaration(
         *("cluster", "backup", "mode", "servers", "queries", "query-seconds", "max-rto", "max-age", "parallel"),
         *("timeout-seconds", "compare", "compare-server", "rate-limit"),
     ),
+    on_standby=True,
 )
 
 STEPS = {

@@ -22,6 +22,7 @@ from tests.help.scenarios.local_platform import local_platform
 from tests.help.scenarios.platform_run import UNSYNCED, Platform
 from tests.help.scenarios.schedules import postponed
 from tests.help.scenarios.shop_writers import TABLES, Shop, connect
+from tests.help.scenarios.two_sites import Site, TwoSites
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3600)]
 
@@ -146,3 +147,25 @@ def test_second_site_restores_all_that_its_mirror_lists(minio, first, second, se
     assert {row for row, at in shop.acknowledged.items() if at <= reported} <= rows
     assert rows and all(shop.sent[row] <= reported for row in rows)
     print(f"Seed {seed}: {len(listing['backups'])} backups, and {len(rows)} rows until {until}")
+
+
+def test_switch_between_platforms_with_separate_buckets(minio, first, second):
+    """Both clusters have the same name. One follows a pulled mirror, and the other reads the remote bucket."""
+    with (
+        bucket_secret(second.kube, minio.secret_values("puller", "shared")) as of_first,
+        bucket_secret(first.kube, minio.secret_values("pusher", "locked")) as of_second,
+    ):
+        source = Site(first, "shop", {"from_bucket": of_second, "from_namespace": second.namespace})
+        standby = Site(second, "shop", FROM_FIRST)
+        source.succeeds("deploy-cluster", servers=1, routers=1, mycnf=f"{UNSYNCED};max_connections=222")
+        source.succeeds("create-database", database="blog")
+        sites, shop = TwoSites(source, standby), Shop(first, "shop")
+        source.succeeds("backup")
+        shop.archive("on")
+        shop.wait_until_archived()
+        standby.succeeds("mirror-backups", from_bucket=of_first, **FROM_FIRST)
+        second.submit("mirror-backups", cluster="shop", from_bucket=of_first, follow=True, **FROM_FIRST)
+        summary = standby.follow(source, servers=1, routers=1).outputs["summary"]
+        assert "the password of blog@%" in summary and "max_connections=222" in summary
+        with sites.running(seed=2, hold_seconds=3):
+            print([sites.switch() for _ in range(2)], sites.pauses())

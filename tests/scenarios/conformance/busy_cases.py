@@ -38,6 +38,8 @@ WITHOUT_MYSQL = {
     "start-game-days",
 }
 """The runbooks that only start other runs, send messages or change the bucket."""
+WITH_TWO_SITES = {"create-standby", "demote-cluster", "follow-archive", "promote-standby"}
+"""The runbooks that tests/scenarios/standby runs beside the application."""
 
 
 def no_member(_subject):
@@ -232,7 +234,7 @@ def runbooks_of(cases):
 
 def other_cases():
     """Return all cases that are not in `MEASURING`."""
-    remaining = declarations().keys() - WITHOUT_MYSQL - runbooks_of(MEASURING | SPECIAL)
+    remaining = declarations().keys() - WITHOUT_MYSQL - WITH_TWO_SITES - runbooks_of(MEASURING | SPECIAL)
     return SPECIAL | {runbook: usual(runbook) for runbook in remaining}
 
 

@@ -6,18 +6,20 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 
+from steps.backups.binlogs.archive.layout import archives_of
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster.operator.names import data_claim
 from steps.cluster.operator.resources import server_resources
+from steps.orchestration._standby.records import new_standby_id
 from tests.help.local.apiserver import object_of
 from tests.help.local.damage import crash
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.moving_shop import open_shop, repeating, secret_of, source_server, sql
 from tests.help.s3.second_bucket import local_second_bucket
 from tests.help.scenarios.platform_run import UNSYNCED, wait_for
-from tests.help.scenarios.shop_writers import connect
+from tests.help.scenarios.shop_writers import Shop, connect
 from tests.scenarios.conformance.conformance_cluster import LEAKED_SESSIONS, Subject
 from tiphys.local.mysql.packages import find
 
@@ -218,6 +220,42 @@ def restore(subject, _):
     return Situation({"backup": "latest", "tables": table}, has_all_rows(subject, table))
 
 
+def archived_history(subject, cleanup):
+    back_up(subject)
+    cleanup.callback(subject.shop.archive, "off")
+    subject.shop.archive("on")
+    subject.shop.wait_until_archived()
+    return archives_of(subject.bucket, subject.kube.namespace, subject.name)[0].history.name
+
+
+def create_standby(subject, cleanup):
+    archived_history(subject, cleanup)
+    new = Subject(subject.platform, subject.bucket)
+    cleanup.callback(new.delete)
+    parameters = {"from-cluster": subject.name, "servers": 1, "routers": 1, "mycnf": UNSYNCED}
+    return Situation(parameters, all_report(new, "SELECT @@read_only", 1), subject=new)
+
+
+def demote_cluster(subject, cleanup):
+    successor = new_standby_id(archived_history(subject, cleanup))
+    reopening = {"cluster": subject.name, "reopen": True, "not_promoted": True, "dry_run": False}
+    cleanup.callback(subject.platform.succeeds, "demote-cluster", **reopening)
+    return Situation({"to": successor}, all_report(subject, "SELECT @@read_only", 1), reverts=False)
+
+
+def promote_standby(subject, cleanup):
+    """The source is a cluster of its own, because it stays demoted."""
+    platform, source = subject.platform, Subject(subject.platform, subject.bucket)
+    cleanup.callback(source.delete)
+    platform.succeeds("deploy-cluster", cluster=source.name, servers=1, routers=0, mycnf=UNSYNCED)
+    source.shop = Shop(platform, source.name)
+    creation = create_standby(source, cleanup)
+    standby = creation.subject
+    successor = platform.succeeds("create-standby", cluster=standby.name, **creation.parameters).outputs["standby-id"]
+    platform.succeeds("demote-cluster", cluster=source.name, to=successor, dry_run=False)
+    return Situation({}, all_report(standby, "SELECT @@read_only", 0), reverts=False, subject=standby)
+
+
 def set_config(subject, _):
     value = next(unused_numbers)
     return Situation({"settings": f"max_connections={value}"}, all_report(subject, "SELECT @@max_connections", value))
@@ -249,7 +287,9 @@ def upgrade_cluster(subject, _):
 
 SITUATIONS = {
     "create-database": create_database,
+    "create-standby": create_standby,
     "cut-over": cut_over,
+    "demote-cluster": demote_cluster,
     "deploy-cluster": deploy_cluster,
     "failover-drill": lambda *_: Situation({"fault": "partition", "hold-seconds": 15, **QUICK_DRILL}),
     "game-day": lambda *_: Situation({"drills": "switchover:max-write-downtime-seconds=300"}),
@@ -258,6 +298,7 @@ SITUATIONS = {
     "migrate-in": migrate_in,
     "mirror-backups": mirror_backups,
     "node-drain-drill": lambda *_: Situation({"hold-seconds": 1, **QUICK_DRILL}),
+    "promote-standby": promote_standby,
     "prune-backups": prune_backups,
     "purge-binlogs": purge_binlogs,
     "rebuild-member": rebuild_member,

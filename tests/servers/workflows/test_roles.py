@@ -30,6 +30,7 @@ RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, SCHEDULES, DRAINS, GAME_DAYS, CONFIG, UP
     )
 )
 INCIDENTS = "tiphys-incidents"
+STANDBYS = "tiphys-standbys"
 REBUILDS = "tiphys-rebuilds"
 SET_RESOURCES = "tiphys-resources"
 ACCOUNTS_BY_MODULE = {
@@ -46,6 +47,11 @@ ACCOUNTS_BY_MODULE = {
     "backups/_mirror/location.py": [RUNBOOKS, VERIFICATIONS, "tiphys-clones", "tiphys-binlogs"],
     "orchestration/schedules/_mirrors.py": ["tiphys-schedules", REAP],
     "runbooks/schedule_binlogs/_mirrors.py": ["tiphys-schedules"],
+    "cluster/_standby/role.py": [RUNBOOKS, REAP],
+    "cluster/_standby/fence.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, SET_RESOURCES, STANDBYS],
+    "cluster/_standby/status.py": [STANDBYS],
+    "orchestration/_standby/opening.py": [RUNBOOKS],
+    "orchestration/_standby/own_archive.py": [RUNBOOKS],
     "backups/status/last_run.py": [RUNBOOKS],
     "cluster/login.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, VERIFICATIONS, "tiphys-binlogs"],
     "cluster/restarts/soundness.py": [RUNBOOKS, CONFIG, UPGRADES, REBUILDS, SET_RESOURCES],
@@ -58,7 +64,7 @@ ACCOUNTS_BY_MODULE = {
     "backups/loading/sort_space.py": [RUNBOOKS, VERIFICATIONS],
     "runbooks/import_sql/script/beside.py": [RUNBOOKS],
     "orchestration/schedules/status.py": [RUNBOOKS],
-    "cluster/application_login.py": [RUNBOOKS],
+    "cluster/application_login.py": [STANDBYS, RUNBOOKS],
     "runbooks/restore/next_steps.py": [RUNBOOKS],
     "cluster/events/handover.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, SET_RESOURCES, DRAINS, "tiphys-repairs"],
     "orchestration/schedules/start.py": [SCHEDULES],
@@ -76,7 +82,7 @@ ACCOUNTS_BY_MODULE = {
     "cluster/_switching/routers.py": [RUNBOOKS, DRAINS],
     "backups/scratch/load.py": [VERIFICATIONS],
     "backups/recovery/source_cluster.py": [RUNBOOKS, VERIFICATIONS],
-    "backups/loading/stranded_servers.py": [RUNBOOKS, VERIFICATIONS, REAP],
+    "backups/loading/stranded_servers.py": [STANDBYS, RUNBOOKS, VERIFICATIONS, REAP],
     "cluster/operator/cloned_servers.py": [RUNBOOKS, REBUILDS, "tiphys-clones"],
     "backups/loading/cloning.py": [RUNBOOKS, "tiphys-clones"],
     "backups/scratch/cluster.py": [VERIFICATIONS, REAP, UPGRADES],
@@ -223,6 +229,7 @@ NAMES = {
         "template": "backup",
         "name": "failover-drill",
         "ARCHIVE": "archive-binlogs",
+        "FOLLOW": "follow-archive",
         "MIRROR": "mirror-backups",
         "runbook": "auto-repair",
         "GUARD": "guard-joins",

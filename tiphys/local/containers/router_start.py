@@ -11,6 +11,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from mysql.connector import errorcode
+
 from tiphys.local.containers.helper import connect, log_event, options
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.accounts import Account, account
@@ -119,6 +121,19 @@ def awaits_registration(addresses: Sequence[str], router_account: Account, numbe
     return missing
 
 
+def _is_fenced_out(addresses: Sequence[str], router_account: Account) -> bool:
+    """Return whether `read_only` rejects the write with which Oracle's image registers a Router at each start."""
+    for address in addresses:
+        try:
+            with Session(router_account.user, router_account.password, address=address) as session:
+                if session.rows("SELECT @@read_only AND NOT @@super_read_only") == [(1,)]:
+                    session.run(f"UPDATE {SCHEMA}.routers SET router_name = router_name WHERE FALSE")
+        except SqlError as error:
+            if error.errno == errorcode.ER_OPTION_PREVENTS_STATEMENT:
+                return True
+    return False
+
+
 def main(argv: Sequence[str] | None = None) -> int:
     """Configure MySQL Router and replace this process with it."""
     arguments = options("router_start", argv, "image")
@@ -133,6 +148,8 @@ def main(argv: Sequence[str] | None = None) -> int:
     while awaits_registration(addresses, router_account, number):
         log_event("waiting", reason="the operator has not added this Router to the cluster metadata yet")
         time.sleep(0.5)
+    if _is_fenced_out(addresses, router_account):
+        raise SystemExit("The Router cannot register, because the primary is read-only.")
     mysql = resolve_router(arguments.image).mysql
     config = Path(os.environ["TIPHYS_ROOT"]) / names.ROUTER_CONFIG
     folder = config.parent

@@ -300,12 +300,13 @@ class CronController:
         return not selector or bool(
             any([await self.kube.list("innodbclusters", meta["namespace"], labels=one) for one in selector.split("|")])
             or await self.kube.list("configmaps", meta["namespace"], fields="metadata.name=tiphys-clusters")
-            or await self._has_mirror(meta["namespace"])
+            or await self._has_second_site(meta["namespace"])
         )
 
-    async def _has_mirror(self, namespace: str) -> bool:
+    async def _has_second_site(self, namespace: str) -> bool:
         clusters = await self.kube.list("innodbclusters", namespace)
-        return any("tiphys.dev/mirror-backups" in (each["metadata"].get("annotations") or {}) for each in clusters)
+        keys = {key for each in clusters for key in each["metadata"].get("annotations") or {}}
+        return bool(keys & {"tiphys.dev/mirror-backups", "tiphys.dev/site-role"})
 
     async def _run(self, cron: Object, scheduled: datetime, status: Object) -> Object:
         """Create the Workflow for a scheduled run, and return the updated CronWorkflow status."""

@@ -11,12 +11,13 @@ from dataclasses import replace
 from steps.clients.kube.api import Object
 from tiphys.local.api.errors import ApiError
 from tiphys.local.innodbcluster import names
+from tiphys.local.innodbcluster.accounts import follows_9_3
 from tiphys.local.innodbcluster.backup_spec import parse_init
 from tiphys.local.innodbcluster.spec import ClusterSpec, InvalidSpec, parse
 from tiphys.local.operator import ensure, versions
 from tiphys.local.operator.context import ClusterContext, SharedContext
 from tiphys.local.operator.decide import awaits_expulsion
-from tiphys.local.operator.diagnose import diagnose, has_many_primaries
+from tiphys.local.operator.diagnose import Diagnosis, diagnose, has_many_primaries
 from tiphys.local.operator.group_recovery import GroupRecovery
 from tiphys.local.operator.member import Member, from_pod, seconds_since_deletion
 from tiphys.local.operator.member_actions import MemberActions
@@ -116,8 +117,11 @@ class ClusterController:
         primary_unregistered = not deleting and is_blind(diagnosis)
         if primary_unregistered:
             diagnosis = replace(diagnosis, status="OFFLINE_UNCERTAIN", online=())
+        is_fenced = not deleting and await self._has_fenced_writes(diagnosis)
+        if is_fenced:
+            diagnosis = replace(diagnosis, status="NO_QUORUM", online=())
         await context.reporter.report(cluster, pods, members, diagnosis)
-        if primary_unregistered:
+        if primary_unregistered or is_fenced:
             return POLL_SECONDS
         if deleting and not pods:
             await self._allow_deletion(cluster)
@@ -141,6 +145,12 @@ class ClusterController:
         complete = diagnosis.status == "ONLINE" and len(diagnosis.online) == len(pods) == spec.instances
         idle = complete and not context.tasks and not context.registrations.pending
         return POLL_SECONDS if idle else BUSY_POLL_SECONDS
+
+    async def _has_fenced_writes(self, diagnosis: Diagnosis) -> bool:
+        """MySQL Shell reports FENCED_WRITES only in a ClusterSet. Operator 9.3 takes that for a lost quorum."""
+        group = diagnosis.group
+        is_fenced = group is not None and group.uuid == diagnosis.primary and group.is_fenced
+        return is_fenced and follows_9_3(await self._context.admin_account())
 
     async def _allow_deletion(self, cluster: Object) -> None:
         finalizers = names.FINALIZER_CLUSTER, names.FINALIZER_KOPF

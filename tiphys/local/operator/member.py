@@ -48,6 +48,7 @@ class View:
         metadata: The server's copy of the cluster metadata, or None if it has none.
         check_ins: Unix time of each Router's last check-in, by router_id.
         channels: The server's replication channels, excluding those of Group Replication.
+        is_fenced: Whether it has super_read_only, and the member action that turns that off on a primary is disabled.
     """
 
     uuid: str
@@ -62,6 +63,7 @@ class View:
     metadata: ClusterMetadata | None = None
     check_ins: Mapping[int, float] = field(default_factory=dict)
     channels: tuple[str, ...] = ()
+    is_fenced: bool = False
 
     @property
     def own(self) -> Peer | None:

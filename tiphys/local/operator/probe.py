@@ -29,7 +29,9 @@ SELECT @@server_uuid, SUBSTRING_INDEX(VERSION(), '-', 1), @@GLOBAL.gtid_executed
   (SELECT COUNT(*) FROM performance_schema.threads WHERE processlist_command = 'Query'
    AND processlist_info LIKE 'START GROUP\\_REPLICATION%%'),
   (SELECT COUNT(*) FROM performance_schema.threads WHERE name = 'thread/group_rpl/THD_autorejoin'),
-  @@group_replication_group_seeds
+  @@group_replication_group_seeds,
+  @@super_read_only AND EXISTS (SELECT 1 FROM performance_schema.replication_group_member_actions
+   WHERE name = 'mysql_disable_super_read_only_if_primary' AND NOT enabled)
 """
 _PEERS = """
 SELECT member_id, member_host, member_state, member_role FROM performance_schema.replication_group_members
@@ -55,7 +57,7 @@ def _text(value: object) -> str:
 
 def ask(session: Session) -> View:
     """Query a server for its state and its view of the group. Raise SqlError if the server does not respond in time."""
-    uuid, version, executed, received, view_id, starting, rejoining, seeds = session.rows(_SERVER_STATE)[0]
+    uuid, version, executed, received, view_id, starting, rejoining, seeds, fenced = session.rows(_SERVER_STATE)[0]
     peers = tuple(Peer(*map(_text, row)) for row in session.rows(_PEERS))
     executed_set = GtidSet.parse(_text(executed))
     metadata, check_ins = _metadata(session)
@@ -72,6 +74,7 @@ def ask(session: Session) -> View:
         metadata=metadata,
         check_ins=check_ins,
         channels=tuple(_text(name) for (name,) in session.rows(_CHANNELS)),
+        is_fenced=bool(fenced),
     )
 
 

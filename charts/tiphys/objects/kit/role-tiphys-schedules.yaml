@@ -24,6 +24,7 @@ rules:
       - compare-members
       - guard-joins
       - mirror-backups
+      - follow-archive
     resources:
       - workflowtemplates
     verbs:

@@ -14,3 +14,6 @@ subjects:
   - kind: ServiceAccount
     name: tiphys-binlogs
     namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-standbys
+    namespace: '@NAMESPACE@'

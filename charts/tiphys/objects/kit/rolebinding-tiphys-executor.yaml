@@ -21,6 +21,9 @@ subjects:
     name: tiphys-binlogs
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount
+    name: tiphys-standbys
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
     name: tiphys-incidents
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount

@@ -94,6 +94,24 @@ spec:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
         when: '{{=status != '''' && (workflow.outputs?.parameters?.[''failing-mirrors''] ?? '''') != ''''}}'
+      - name: tiphys_standby_lag_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''standby-lag-seconds''] ?? '''')}}'
+        help: Largest age of a standby's data beyond its delay.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''standby-lag-seconds''] ?? '''') != ''''}}'
+      - name: tiphys_standbys_failing
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''failing-standbys''] ?? '''')}}'
+        help: Standbys that are behind, stopped or diverged.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''failing-standbys''] ?? '''') != ''''}}'
       - name: tiphys_binlog_schedule_timestamp_seconds
         gauge:
           realtime: false
@@ -310,6 +328,18 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/mirror-lag-seconds
+          - name: failing-standbys
+            description: Number of fenced clusters that are behind, have diverged or follow no source.
+            globalName: failing-standbys
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/failing-standbys
+          - name: standby-lag-seconds
+            description: Largest age of a standby's data beyond its delay, in seconds.
+            globalName: standby-lag-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/standby-lag-seconds
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next

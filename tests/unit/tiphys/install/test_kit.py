@@ -130,7 +130,14 @@ def test_autoscalers_may_evict_only_archivers_and_frequent_schedules():
     others = {name: annotations for name, annotations in found if annotations != protected}
     assert others == {
         name: {safe: "true"}
-        for name in ("archive-binlogs", "guard-joins", "mirror-backups", "reap-once", "schedule-binlogs-once")
+        for name in (
+            "archive-binlogs",
+            "follow-archive",
+            "guard-joins",
+            "mirror-backups",
+            "reap-once",
+            "schedule-binlogs-once",
+        )
     }
 
 

@@ -1,0 +1,131 @@
+"""The state that a standby's follower reports, and the findings that result from it."""
+
+import json
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import asdict, dataclass
+
+from steps.cluster._standby.role import ANNOTATION as ROLE_ANNOTATION
+from steps.cluster._standby.role import FOLLOW, Phase, Role, role_of
+from steps.cluster.client import CLUSTERS, Kube
+from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
+from steps.cluster.resource import Cluster
+from steps.core import advice
+from steps.core.report.text import format_duration
+from steps.core.submission import submit
+
+ANNOTATION = "tiphys.dev/standby-status"
+CHECK = "standby"
+MAX_SILENCE_SECONDS = 120
+LAG_TOLERANCE_SECONDS = 60
+"""Time in addition to the archiver's maximum lag and the standby's delay."""
+_AT_RISK = "a forced promotion would lose the later writes"
+
+
+@dataclass(frozen=True, kw_only=True)
+class FollowerStatus:
+    """The content of the annotation. All times are Unix times.
+
+    Attributes:
+        role: The digest of the role with which the follower has worked.
+        until: The standby has everything that the source committed before this time.
+        archived_until: The same for the source's archive. An archiver advances it even if the source is idle.
+        last_commit: The newest commit in that archive.
+        checked: The cluster's own transactions that did not change the application's data.
+        local_writes: A description of those that did.
+        interruption: Why the follower waits, if that can end by itself.
+        failure: Why the follower cannot continue.
+        cure: The advice for `failure`, as JSON.
+        risks: What would break the application after a promotion, each with the action that prevents it.
+    """
+
+    standby_id: str
+    role: str = ""
+    written: float = 0
+    until: float = 0
+    archived_until: float = 0
+    last_commit: float = 0
+    max_lag_seconds: float = 0
+    checked: str = ""
+    local_writes: str = ""
+    interruption: str = ""
+    failure: str = ""
+    cure: str = ""
+    risks: Sequence[Sequence[str]] = ()
+
+    def age(self, now: float) -> float | None:
+        """Return the age of the data at the last report, or its present age if the reports have stopped."""
+        measured_at = now if now - self.written > MAX_SILENCE_SECONDS else self.written
+        return round(max(0.0, measured_at - self.until), 1) if self.until else None
+
+
+def status_of(cluster: Cluster) -> FollowerStatus:
+    """Return the last report for the cluster's current role. `written` is 0 if there is none."""
+    standby_id = role_of(cluster).standby_id
+    with suppress(KeyError, ValueError, TypeError):
+        status = FollowerStatus(**json.loads(cluster.annotations[ANNOTATION]))
+        if status.standby_id == standby_id:
+            return status
+    return FollowerStatus(standby_id=standby_id)
+
+
+def save_status(kube: Kube, cluster: str, status: FollowerStatus) -> None:
+    kube.annotate(CLUSTERS, cluster, {ANNOTATION: json.dumps(asdict(status))})
+
+
+def new_standby_advice(cluster: Cluster) -> advice.Advice:
+    name = f"{cluster.name[:20].rstrip('-')}-{role_of(cluster).standby_id[:4]}"
+    reason = f"Create another standby from a new backup of the source. Delete {cluster.name} when that is ready."
+    return role_of(cluster).following(name, reason, like=cluster.name)
+
+
+def judge_role(cluster: Cluster, now: float) -> list[Finding]:
+    """Return nothing for a cluster that takes writes. Otherwise, the first finding has its role."""
+    role = role_of(cluster)
+    if role.is_primary:
+        return []
+    if role.phase != Phase.STANDBY:
+        return [_judge_switch(role)]
+    status = status_of(cluster)
+    findings = [_judge_follower(role, status, now)]
+    if status.local_writes:
+        seen = f"it has diverged from its source: {status.local_writes}"
+        means = "its data may differ, so a promotion is refused"
+        findings.append(Finding(CHECK, CRITICAL, seen, means, advice=[new_standby_advice(cluster)]))
+    means = "the standby may not be able to replace its source"
+    return [*findings, *(Finding(CHECK, WARNING, seen, means, action) for seen, action in status.risks)]
+
+
+def _judge_switch(role: Role) -> Finding:
+    action = "wait for the run or its rollback, and check again"
+    if role.phase == Phase.DEMOTED:
+        action = "promote that standby, then let this cluster follow it with create-standby; see docs/standby.md"
+    elif role.phase == Phase.UNKNOWN:
+        action = f"undo the change of {ROLE_ANNOTATION}, or install the version of Tiphys that wrote it"
+    return Finding(CHECK, WARNING, f"it is {role.describe()}", "it may neither take writes nor follow a source", action)
+
+
+def _judge_follower(role: Role, status: FollowerStatus, now: float) -> Finding:
+    seen = f"it is {role.describe()} with the ID {role.standby_id}"
+    if (age := status.age(now)) is not None:
+        seen += f", and its data is {format_duration(age)} old"
+    if role.delay_seconds:
+        seen += f" (delay {format_duration(role.delay_seconds)})"
+    if now - status.written > MAX_SILENCE_SECONDS:
+        start = submit("schedule-binlogs-once", f"This starts a follower. If that fails, read the log of {FOLLOW}.")
+        return Finding(CHECK, WARNING, f"{seen}; its follower does not report", _AT_RISK, advice=[start])
+    if status.failure:
+        return Finding(
+            CHECK, CRITICAL, f"{seen}; it has stopped: {status.failure}", _AT_RISK, advice=advice.loads(status.cure)
+        )
+    tolerance = status.max_lag_seconds + LAG_TOLERANCE_SECONDS
+    if not status.interruption and status.written - status.archived_until > tolerance:
+        seen += f"; the source's archive has not advanced for {format_duration(now - status.archived_until)}"
+        return Finding(CHECK, WARNING, seen, _AT_RISK, "check the source's archiver, and the mirror if there is one")
+    if age is None or age > role.delay_seconds + tolerance:
+        seen += f"; {status.interruption or 'it has yet to apply a backlog'}"
+        action = "wait, and check again; if the age grows, look for a reader that blocks DDL on the primary"
+        return Finding(CHECK, WARNING, seen, "a promotion must apply the backlog first", action, waits=True)
+    if (idle := status.archived_until - status.last_commit) > tolerance:
+        seen += f"; the source has been idle for {format_duration(idle)}"
+    return Finding(CHECK, OK, seen)

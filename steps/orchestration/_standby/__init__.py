@@ -1,0 +1,1 @@
+"""What the runbooks share that create, follow and promote a standby, and that demote its source."""

@@ -1,0 +1,88 @@
+"""Tells the application's transactions from those that concern only the cluster that committed them."""
+
+from collections.abc import Iterator
+from itertools import chain, islice
+
+from steps.backups.binlogs.impact.catalog import OWN_SCHEMAS
+from steps.backups.binlogs.impact.editor import edit_transaction
+from steps.backups.binlogs.impact.script import OMIT, OMIT_ROWS, UNCHANGED, Position, RowRule, Script
+from steps.backups.binlogs.statements.accounts import parse_account_change
+from steps.backups.binlogs.statements.query_event import is_begin, read_query
+from steps.backups.binlogs.statements.statement import MAINTENANCE, Statement, parse
+from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS, Selection
+from steps.clients.mysql.binlog.events import QUERY, Event, Transaction
+from steps.clients.mysql.binlog.payload import plain_events
+from steps.clients.mysql.binlog.rows import TABLE_MAP, read_table_map
+from steps.clients.mysql.tokens import Name
+from steps.core.errors import StepError
+
+_START = Position(0, 0)
+
+
+class Unappliable(StepError):
+    """A standby cannot apply the transaction `gtid`."""
+
+    def __init__(self, gtid: str, reason: str) -> None:
+        super().__init__(f"Transaction {gtid} cannot be applied: {reason.rstrip('.')}.")
+        self.gtid = gtid
+
+
+class _WithoutOwnSchemas(Script):
+    def rule(self, table: Name, position: Position) -> RowRule:
+        return OMIT_ROWS if table.schema in OWN_SCHEMAS else UNCHANGED
+
+
+_FILTER_ROWS = _WithoutOwnSchemas(edits={_START: {}})
+_OMIT_STATEMENT = Script(edits={_START: {1: OMIT}})
+
+
+def for_standby(transaction: Transaction, checksum_bytes: int, accounts: Selection) -> Iterator[Event]:
+    """Return a transaction's events without the changes to the source's own schemas and accounts. Its GTID stays."""
+    events = plain_events(transaction.events, checksum_bytes)
+    head = list(islice(events, 2))
+    script: Script = _FILTER_ROWS
+    if statement := _statement(head[-1], checksum_bytes):
+        is_own = {str(name): name.schema in OWN_SCHEMAS for name in _objects(statement)}
+        if change := parse_account_change(statement):
+            is_own = {str(each): not accounts.user(each.user) for each in change.accounts}
+        if any(is_own.values()) and not all(is_own.values()):
+            names = ", ".join(name for name in is_own if not is_own[name])
+            raise Unappliable(
+                str(transaction.gtid), f"it changes {names} together with what each cluster has for itself"
+            )
+        if any(is_own.values()) or "TEMPORARY" in statement.modifiers:
+            script = _OMIT_STATEMENT
+    return edit_transaction(script, _START, chain(head, events), checksum_bytes)
+
+
+def changed_data(transaction: Transaction, checksum_bytes: int) -> str:
+    """Return the name of one of the application's objects that a transaction changes, or an empty string."""
+    for event in plain_events(transaction.events, checksum_bytes):
+        names = []
+        if event.type == TABLE_MAP:
+            table = read_table_map(event, checksum_bytes)
+            names = [Name(table.schema, table.table)]
+        elif (statement := _statement(event, checksum_bytes)) and not _keeps_data(statement):
+            names = _objects(statement)
+        if name := next((each for each in names if each.schema not in SYSTEM_SCHEMAS), None):
+            return str(name)
+    return ""
+
+
+def _statement(event: Event, checksum_bytes: int) -> Statement | None:
+    if event.type != QUERY or is_begin(event, checksum_bytes):
+        return None
+    query = read_query(Event(event.data), checksum_bytes)  # The rest of a large event can be read only once.
+    return parse(query.sql, query.schema, query.sql_mode)
+
+
+def _objects(statement: Statement) -> list[Name]:
+    return list(filter(None, [*statement.names, statement.table, statement.new_name, statement.exchanged]))
+
+
+def _keeps_data(statement: Statement) -> bool:
+    is_event_change = (statement.verb, statement.kind) == ("ALTER", "EVENT")
+    only_disables = is_event_change and [each.word for each in statement.body.tokens[statement.body.at :]] == [
+        "DISABLE"
+    ]
+    return only_disables or statement.verb in MAINTENANCE

@@ -1,0 +1,71 @@
+"""Finds the accounts and programs that can write in spite of `read_only`."""
+
+from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
+from steps.clients.mysql.connection import query
+from steps.cluster._activity.load import OWN_SESSIONS_SQL
+from steps.cluster._standby.fence import Primary
+from steps.cluster.operator.accounts import is_internal, names_in_secrets
+from steps.migration.accounts import with_grantees
+from steps.migration.other_writers import _UNBOUND_ACCOUNTS, _lasting
+
+_ACCOUNTS = "SELECT CAST(user AS CHAR), CAST(host AS CHAR), account_locked = 'Y' FROM mysql.user ORDER BY 1, 2"
+_SESSIONS = """
+SELECT processlist_id, processlist_user FROM performance_schema.threads
+WHERE connection_type IS NOT NULL AND processlist_id <> CONNECTION_ID() AND processlist_command NOT LIKE 'Binlog Dump%'
+"""
+"""The sessions of clients. The threads of events also have a user, but no connection."""
+_PROCEDURES = """
+SELECT routine_schema, routine_name, definer FROM information_schema.routines
+WHERE routine_type = 'PROCEDURE' AND security_type = 'DEFINER' ORDER BY 1, 2
+"""
+_MANDATORY_ROLES = (
+    "SELECT CONCAT(role_name, '@', role_host) FROM information_schema.applicable_roles WHERE is_mandatory = 'YES'"
+)
+
+
+class Exemptions:
+    """The exemptions on one primary, other than those of the cluster's root account and its own software."""
+
+    def __init__(self, primary: Primary) -> None:
+        connection = self._connection = primary.connection
+        self._administrator = primary.credentials.user
+        self._operator_accounts = names_in_secrets(primary.kube, primary.topology.cluster)
+        self._accounts = query(connection, _ACCOUNTS)
+        self._exempt = with_grantees(connection, {name for (name,) in query(connection, _UNBOUND_ACCOUNTS)})
+        if any(role in self._exempt for (role,) in query(connection, _MANDATORY_ROLES)):
+            self._exempt = {f"{user}@{host}" for user, host, _ in self._accounts}
+
+    def accounts(self) -> list[str]:
+        """Return the exempt accounts that can log in."""
+        usable = [(user, host) for user, host, is_locked in self._accounts if not is_locked]
+        names = [
+            f"{user}@{host}" for user, host in usable if user != self._administrator and not self._is_internal(user)
+        ]
+        return [name for name in names if name in self._exempt]
+
+    def procedures(self) -> list[str]:
+        """Return the procedures that run with an exempt definer's privileges. Unlike a function, they can commit."""
+        rows = query(self._connection, _PROCEDURES)
+        return [
+            f"{schema}.{name}"
+            for schema, name, definer in rows
+            if definer in self._exempt and schema not in SYSTEM_SCHEMAS
+        ]
+
+    def connected_users(self) -> list[str]:
+        """Return the exempt users that have a lasting session which is not a step's. This can include root."""
+        users = {name.rpartition("@")[0] for name in self._exempt}
+
+        def read() -> set[tuple[str, ...]]:
+            sessions = query(self._connection, _SESSIONS)
+            of_steps = dict(query(self._connection, OWN_SESSIONS_SQL))
+            return {
+                each
+                for each in sessions
+                if each[0] not in of_steps and each[1] in users and not self._is_internal(each[1])
+            }
+
+        return sorted({user for _, user in _lasting(read)})
+
+    def _is_internal(self, user: str) -> bool:
+        return is_internal(user, self._operator_accounts)

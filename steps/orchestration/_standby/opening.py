@@ -1,0 +1,84 @@
+"""Opens a fenced cluster for writes. This is also the rollback of a demotion and of a promotion."""
+
+import time
+from collections.abc import Collection
+from dataclasses import replace
+
+from steps.backups.loading.read_only import writable
+from steps.clients.kube.retry import retry_temporary
+from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT
+from steps.cluster._standby.fence import Primary, control_primary, open_primary
+from steps.cluster._standby.role import Phase, Role, change_role, role_of
+from steps.cluster.client import Kube
+from steps.cluster.events.status import ENABLED, Event, _read_events, set_status
+from steps.cluster.locks.record import ClusterLock
+from steps.cluster.login import router_login
+from steps.cluster.repair.lockout import REFUSALS, try_write
+from steps.cluster.write_check import prove_write
+from steps.core.errors import Temporary
+from steps.core.log import log
+
+FAILOVER_SECONDS = 180
+"""Time for which work on the primary is repeated, so that a failover does not end a switch."""
+
+
+def alter_events(primary: Primary, events: Collection[Event], clause: str) -> None:
+    for event in events:
+        with writable(primary.connection, event.schema):
+            set_status(primary.connection, event, clause)
+
+
+def open_cluster(kube: Kube, cluster: str) -> None:
+    """Lift the fence and enable the recorded events, if the cluster's phase is OPENING."""
+
+    def attempt() -> None:
+        with control_primary(kube, cluster) as primary:
+            role = role_of(kube.cluster(cluster))
+            if role.phase != Phase.OPENING:
+                return
+            primary.lift_fence()
+            role = change_role(kube, cluster, role, replace(role, opened_at=role.opened_at or time.time()))
+            recorded = [each for each in _read_events(primary.connection) if [each.schema, each.name] in role.events]
+            if stopped := [each for each in recorded if each.status != ENABLED]:
+                alter_events(primary, stopped, "ENABLE")
+                log("events-enabled", events=list(map(str, stopped)), primary=primary.member.pod)
+            change_role(kube, cluster, role, replace(role, phase=Phase.PRIMARY))
+
+    retry_temporary(attempt, FAILOVER_SECONDS)
+
+
+def prove_open(kube: Kube, cluster: str) -> None:
+    """Write through the Router. Root could do that on a fenced cluster too, so an ordinary account is also tried."""
+
+    def attempt() -> None:
+        with open_primary(kube, cluster) as primary:
+            member, root = primary.member, primary.credentials
+        router = router_login(kube, cluster, root)
+        if router and (error := try_write(member.address, router)) in REFUSALS:
+            raise Temporary(f"{member.pod} rejects the writes of an ordinary account with error {error}.")
+        has_routers = kube.cluster(cluster).router_count > 0
+        host, port = (kube.service_address(cluster), ROUTER_RW_PORT) if has_routers else (member.address, SERVER_PORT)
+        seconds = prove_write(host, port, {member.pod: member.address}, root)
+        log("write-verified", address=f"{host}:{port}", members=1, seconds=round(seconds, 3))
+
+    retry_temporary(attempt, FAILOVER_SECONDS)
+
+
+def reopen(kube: Kube, cluster: str, role: Role) -> None:
+    """Undo a demotion. The caller must know that no record of it is valid."""
+    change_role(kube, cluster, role, Role(uid=role.uid, phase=Phase.OPENING, events=role.events))
+    open_cluster(kube, cluster)
+
+
+def settle(kube: Kube, cluster: str, _lock: ClusterLock) -> str:
+    """Revert a demotion that cannot have written its record, or complete an opening. Return the result."""
+    if (resource := kube.find_cluster(cluster)) is None:
+        return ""
+    role = role_of(resource)
+    if role.phase == Phase.DEMOTING:
+        reopen(kube, cluster, role)
+    elif role.phase == Phase.OPENING:
+        open_cluster(kube, cluster)
+    elif not role.is_primary:
+        return f"{cluster} stays read-only, and is {role.describe()}."
+    return f"{cluster} accepts writes."

@@ -1,0 +1,32 @@
+"""What the steps of `demote-cluster` and `promote-standby` have in common."""
+
+from dataclasses import dataclass
+from typing import Any
+
+import click
+
+from steps.core.advice import Advice, Risk, manual
+from steps.core.declare import option, parameter
+from steps.orchestration.frame.change import Decision
+
+dry_by_default = option(
+    "--dry-run", type=click.BOOL, default=True, help="Only show the plan. Set false to carry it out."
+)
+
+
+@dataclass(frozen=True)
+class PreflightOutputs:
+    go: bool = parameter("Whether the run continues. False for a dry run.")
+    needs_approval: bool = parameter("Whether the run waits for approval.")
+    summary: str = parameter("The plan or the result.", is_global=True)
+
+    @classmethod
+    def of(cls, decision: Decision[Any]) -> "PreflightOutputs":
+        return cls(decision.go, decision.needs_approval, decision.text)
+
+
+def with_claim(run: Advice, namespace: str, claim: str, condition: str) -> Advice:
+    """Return the advice to make a run with a parameter that states what only a person can know."""
+    return manual(
+        f"Make sure that {condition}, then run:\n{run.command(namespace)} -p {claim}=true", run.reason, Risk.DATA_LOSS
+    )

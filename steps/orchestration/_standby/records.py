@@ -1,0 +1,94 @@
+"""The records with which one site hands the writes to another. Each site writes only its own, and never changes one."""
+
+import hashlib
+import re
+import secrets
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, field
+from datetime import UTC, datetime
+from enum import StrEnum
+
+from steps.backups.binlogs.archive.documents import Document, decode, encode
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3.bucket import Bucket
+
+FOLDER = "history/.switches"
+
+
+class Kind(StrEnum):
+    DEMOTION = "demotion"
+    REVOCATION = "revocation"
+    PROMOTION = "promotion"
+
+
+_NAME = re.compile(rf"\d{{8}}-\d{{12}}\.[0-9a-f-]+\.({'|'.join(Kind)})\.json")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Record:
+    """One record. A revocation repeats its demotion, with another kind.
+
+    Attributes:
+        standby_id: The standby that may be promoted, or has been.
+        history: The writer's own binlog history.
+        gtids: All transactions whose effects the writer had at `time`.
+        time: Unix time at which the writer was fenced, or was about to open.
+        events: Schema and name of the events that were enabled before a demotion.
+        source: For a promotion, the history that the standby followed.
+        has_diverged: Whether the promoted standby had local writes, which rule out the way back.
+    """
+
+    kind: str
+    standby_id: str
+    history: str
+    gtids: str
+    time: float
+    events: Sequence[Sequence[str]] = field(default_factory=list)
+    source: str = ""
+    has_diverged: bool = False
+
+    @property
+    def key(self) -> str:
+        name = f"{datetime.fromtimestamp(self.time, UTC):%Y%m%d-%H%M%S%f}.{self.standby_id}.{self.kind}.json"
+        return f"{FOLDER}/{self.history.rpartition('/')[0]}/{name}"
+
+    @classmethod
+    def parse(cls, document: Document) -> "Record":
+        GtidSet.parse(document["gtids"])
+        return cls(**{name: value for name, value in document.items() if name != "format"})
+
+    def store(self, own: Bucket) -> None:
+        own.put(self.key, encode(asdict(self)))
+
+
+def record_keys(bucket: Bucket, cluster: str = "") -> list[str]:
+    """Return the keys for ``NAMESPACE/CLUSTER`` or all clusters, newest first. A revocation precedes its demotion."""
+    keys = bucket.keys(f"{FOLDER}/{cluster}/" if cluster else f"{FOLDER}/")
+    return sorted((key for key in keys if _NAME.fullmatch(key.split("/", 4)[-1])), reverse=True)
+
+
+def read_records(bucket: Bucket, cluster: str = "", standby_id: str = "") -> list[Record]:
+    """Return the promotions, and the demotions that are not revoked, newest first."""
+    keys = [key for key in record_keys(bucket, cluster) if standby_id in key]
+    revoked = tuple(
+        key.removesuffix(f"{Kind.REVOCATION}.json") for key in keys if key.endswith(f".{Kind.REVOCATION}.json")
+    )
+    return [decode(key, bucket.get(key), Record.parse) for key in keys if not key.startswith(revoked)]
+
+
+def original(history: str) -> str:
+    """Return a history's name without the suffix that a mirror gives to a continuation."""
+    return re.sub(r"\.\d+$", "", history)
+
+
+def new_standby_id(history: str) -> str:
+    """Return a random ID with check digits, by which the source recognizes a typing error or another's standby."""
+    return _with_check_digits(secrets.token_hex(5), history)
+
+
+def follows(standby_id: str, history: str) -> bool:
+    return standby_id == _with_check_digits(standby_id.partition("-")[0], history)
+
+
+def _with_check_digits(number: str, history: str) -> str:
+    return f"{number}-{hashlib.sha256(f'{number} {original(history)}'.encode()).hexdigest()[:6]}"

@@ -1,0 +1,123 @@
+"""The steps of `create-standby`. For a new cluster, the steps of `restore` run between them."""
+
+import time
+from dataclasses import dataclass, replace
+
+from steps.clients.kube.pods import is_ready
+from steps.clients.kube.retry import retry_temporary
+from steps.clients.mysql.connection import query
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster import client
+from steps.cluster._standby.fence import control_primary, open_primary
+from steps.cluster._standby.role import CREATE, FOLLOW, Role, change_role, role_of
+from steps.cluster._standby.status import FollowerStatus, judge_role, status_of
+from steps.cluster.client import Kube
+from steps.cluster.health.finding import CRITICAL, OK, advice_of, health
+from steps.cluster.options import dry_run as dry_run_option
+from steps.cluster.policy.protection import asks_for_approval
+from steps.cluster.resource import Cluster
+from steps.core.advice import offer
+from steps.core.declare import option_field, parameter, step
+from steps.core.errors import FoundCritical, Refused, Temporary, TimedOut
+from steps.core.polling import poll
+from steps.core.report.text import DRY_RUN, format_duration, join_names, numbered, sentence
+from steps.orchestration._standby.exemptions import Exemptions
+from steps.orchestration._standby.opening import FAILOVER_SECONDS
+from steps.orchestration._standby.own_archive import run_schedule_now
+from steps.orchestration.frame.change import AWAITS_APPROVAL
+from steps.runbooks.create_standby._options import StandbyOptions
+from steps.runbooks.create_standby._start import find_start
+
+
+@dataclass(frozen=True, kw_only=True)
+class PlanOptions(StandbyOptions):
+    dry_run: bool = option_field(dry_run_option)
+
+
+@dataclass(frozen=True)
+class PlanOutputs:
+    go: bool = parameter("Whether the run continues.")
+    restores: bool = parameter("Whether it must restore a backup first.")
+    chosen: str = parameter("The name of that backup.")
+    summary: str = parameter("The plan or the result.", is_global=True)
+
+
+@dataclass(frozen=True)
+class StandbyOutputs:
+    standby_id: str = parameter("The value for the parameter `to` of demote-cluster.", is_global=True)
+    unbound_accounts: str = parameter("The accounts that can write in spite of the fence.", is_global=True)
+    summary: str = parameter("The plan or the result.", is_global=True)
+
+
+@step("plan-standby", "preflight")
+def plan_standby(options: PlanOptions) -> PlanOutputs:
+    """Choose the backup and the binlog history, or check that an existing cluster can follow. Nothing is changed."""
+    start = find_start(client.connect(options.namespace), options)
+    heading = ""
+    if options.dry_run:
+        heading = DRY_RUN
+    elif asks_for_approval(options.namespace, options.cluster):
+        heading = AWAITS_APPROVAL
+    delay = f", {format_duration(start.role.delay_seconds)} behind" if start.role.delay_seconds else ""
+    actions = [
+        f"create the cluster from {start.backup}" if start.backup else "keep the data that it has",
+        f"keep applications from writing, and follow the history {start.role.history}{delay}",
+        *([f"ignore the transactions {options.skip_gtid}"] if options.skip_gtid else []),
+    ]
+    summary = "\n".join([f"{heading} On cluster {options.cluster} this would:".lstrip(), *numbered(actions)])
+    return PlanOutputs(not heading, bool(start.backup) and not heading, start.backup, summary)
+
+
+@step(CREATE)
+def create_standby(options: StandbyOptions) -> StandbyOutputs:
+    """Fence a restored or demoted cluster, record its source, and wait for its Routers and its follower."""
+    kube = client.connect(options.namespace)
+    earlier = status_of(kube.cluster(options.cluster))
+    role = retry_temporary(lambda: _store_role(kube, options), FAILOVER_SECONDS)
+    run_schedule_now(kube, options.cluster)
+    findings = judge_role(_wait_for_follower(kube, options, earlier), time.time())
+    unbound = retry_temporary(lambda: _unbound_accounts(kube, options.cluster), FAILOVER_SECONDS)
+    sentences = [f"{options.cluster} is read-only, except for {unbound}.", *(sentence(each.seen) for each in findings)]
+    outputs = StandbyOutputs(role.standby_id, unbound, " ".join(sentences))
+    offer(*advice_of(options.cluster, [each for each in findings if each.severity != OK]))
+    if health(findings) == CRITICAL:
+        raise FoundCritical(outputs.summary, outputs)
+    return outputs
+
+
+def _store_role(kube: Kube, options: StandbyOptions) -> Role:
+    old = role_of(kube.cluster(options.cluster))
+    start = find_start(kube, options)
+    if start.backup:
+        raise Refused.because([f"the restore of {start.backup} has not finished: submit {CREATE} again"])
+    new = replace(start.role, uid=old.uid)
+    if old.must_be_fenced:
+        return change_role(kube, options.cluster, old, new)
+    with control_primary(kube, options.cluster) as primary:
+        if not primary.topology.is_whole:
+            raise Temporary(f"A member that is not ONLINE would miss the fence: {primary.topology.summary()}")
+        primary.fence()
+        base = GtidSet.parse(new.base) | primary.confirmed_gtids()
+        query(primary.connection, "FLUSH BINARY LOGS")  # Later readers need not search the rows of the restore.
+    # The Routers are added only now, so that no application could write during the restore.
+    return change_role(
+        kube, options.cluster, old, replace(new, base=str(base)), spec={"router": {"instances": options.routers}}
+    )
+
+
+def _wait_for_follower(kube: Kube, options: StandbyOptions, earlier: FollowerStatus) -> Cluster:
+    for _ in poll(options.timeout_seconds, interval=0.5):
+        cluster = kube.cluster(options.cluster)
+        status = status_of(cluster)
+        if status == earlier or status.role != role_of(cluster).digest or status.interruption:
+            missing = status.interruption or f"its follower has not reported; read the log of {FOLLOW}"
+        elif sum(map(is_ready, kube.routers(options.cluster))) < cluster.router_count:
+            missing = "its Routers are not ready"
+        else:
+            return cluster
+    raise TimedOut(f"{options.cluster} is a standby, but after {options.timeout_seconds} s: {missing}.")
+
+
+def _unbound_accounts(kube: Kube, cluster: str) -> str:
+    with open_primary(kube, cluster) as primary:
+        return join_names([primary.credentials.user, *Exemptions(primary).accounts()])

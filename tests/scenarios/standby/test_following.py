@@ -1,0 +1,124 @@
+"""A standby through failures, routine changes and a forced promotion."""
+
+import json
+import time
+from datetime import UTC, datetime
+
+import pytest
+
+from steps.clients.kube.pods import name_of
+from steps.cluster._standby.status import status_of
+from tests.help.application.schema import SCHEMA, USER
+from tests.help.mysql.moving_shop import repeating
+from tests.help.scenarios.platform_run import wait_for
+from tests.help.scenarios.schedules import postponed
+
+pytestmark = [pytest.mark.variation, pytest.mark.timeout(3600)]
+
+FORCED = {"accept": "data-loss", "clients_stopped": True, "dry_run": False}
+PROBES = f"TABLE {SCHEMA}.probes"
+
+
+def status(site):
+    return status_of(site.platform.kube.cluster(site.name))
+
+
+def stop_runs(site, template):
+    for run in site.runs(template):
+        site.platform.kube.delete("workflows", run)
+        wait_for(lambda run=run: not list(site.step_pods(run)), f"{run} to end")
+
+
+def test_forced_promotion_loses_exactly_the_writes_after_the_reported_commit(platform, new_sites):
+    sites = new_sites(f"CREATE EVENT {SCHEMA}.nightly ON SCHEDULE EVERY 1 DAY DO DO 1")
+    source, standby = sites.primary, sites.standby
+    source.sql(f"GRANT PROCESS ON *.* TO root, {USER}")
+    wait_for(lambda: status(standby).failure, "the follower to stop")
+    checked = standby.fails("check-cluster", "together with")
+    [skip] = [each for each in checked.next if "skip-gtid" in each.get("parameters", {})]
+    standby.succeeded(platform.follow(skip).name)
+
+    with repeating(lambda: sites.try_write(source), 0.05):
+        standby.wait_for(source)
+        platform.kube.label("innodbclusters", source.name, {"tiphys.dev/binlogs": "off"})
+        stop_runs(source, "archive-binlogs")
+        time.sleep(1)
+    unconfirmed = standby.fails("promote-standby", "clients-stopped=true", accept="data-loss")
+    print(unconfirmed.outputs["summary"])
+    assert "last sign of life" in unconfirmed.outputs["summary"]
+    done = standby.approves("promote-standby", **FORCED)
+    assert done.outputs["last-committed"] in unconfirmed.outputs["summary"] and "nightly" in str(done.next)
+    last = datetime.fromisoformat(done.outputs["last-committed"]).timestamp()
+    kept = {number for (number,) in standby.sql(PROBES)}
+    assert kept == {each.number for each in sites.writes if each.sent <= last} and 0 < len(kept) < len(sites.writes)
+    assert not sites.try_write(standby)
+
+    refused = source.fails("create-standby", f"changed {SCHEMA}.probes", from_cluster=standby.name)
+    assert [each["runbook"] for each in refused.next] == ["backup", "create-standby"]
+    assert not sites.try_write(source)
+
+
+@pytest.mark.soak
+def test_delayed_standby_stops_before_a_mistake(platform, backup_key, new_sites):
+    too_early = datetime.now(UTC).isoformat()
+    sites = new_sites(method="physical", delay="1 hour", like="backup")
+    source, standby = sites.primary, sites.standby
+    assert not sites.try_write(source)
+    source.sql(f"DROP TABLE {SCHEMA}.probes")
+    search = ("binlogs", "list", "-c", source.name, "--since=1h", f"--table={SCHEMA}.probes", "--json")
+
+    def drops():
+        found = json.loads(platform.tiphys(*search).stdout)["transactions"]
+        return [each["gtid"] for each in found if (each["statement"] or "").startswith("DROP")]
+
+    [mistake] = wait_for(drops, "the mistake to be archived")
+    standby.fails("promote-standby", "needs a target", **FORCED)
+    standby.fails("promote-standby", "already passed", until=too_early, **FORCED)
+    assert standby.sql(PROBES) == []
+
+    standby.sql(f"INSERT INTO {SCHEMA}.probes VALUES (-1)")
+    wait_for(lambda: status(standby).local_writes, "the divergence to be reported")
+    standby.fails("check-cluster", "has diverged")
+    standby.fails("promote-standby", "has diverged", before_gtid=mistake, **FORCED)
+    standby.approves("promote-standby", before_gtid=mistake, **FORCED | {"accept": "data-loss,divergence"})
+    assert standby.sql(PROBES) == [(-1,), (0,)]
+
+
+@pytest.mark.soak
+def test_fence_holds_through_failures_and_routine_changes(platform, new_sites):
+    sites = new_sites(servers=3)
+    source, standby, kube = sites.primary, sites.standby, platform.kube
+
+    def assert_following():
+        standby.healthy()
+        sites.assert_read_only(standby)
+        standby.wait_for(source)
+
+    with sites.running(seed=1, hold_seconds=2):
+        with postponed(kube, "schedule-binlogs"):
+            stop_runs(standby, "follow-archive")
+            standby.crash(standby.healthy().primary)
+            wait_for(lambda: kube.cluster(standby.name)["status"]["cluster"]["status"] == "NO_QUORUM", "FENCED_WRITES")
+            sites.assert_read_only(standby)
+            checked = platform.run("check-cluster", cluster=standby.name)
+            standby.succeeded(platform.follow(checked.next[0]).name)
+        platform.run_schedule("schedule-binlogs")
+        assert_following()
+
+        standby.crash(*standby.healthy().members)
+        assert_following()
+        kube.delete("pods", name_of(kube.routers(standby.name)[0]))
+        source.succeeds("rotate-credentials", accounts="root,operator")
+        for runbook, parameters in [
+            ("switch-primary", {}),
+            ("rolling-restart", {}),
+            ("set-config", {"settings": "max_connections=222"}),
+            ("scale-cluster", {"servers": 4}),
+            ("rebuild-member", {"member": f"{standby.name}-3", "dry_run": False}),
+            ("scale-cluster", {"servers": 3}),
+            ("backup", {}),
+            ("check-cluster", {}),
+        ]:
+            print(standby.succeeds(runbook, **parameters).outputs.get("summary"))
+            assert_following()
+    assert not status(standby).local_writes

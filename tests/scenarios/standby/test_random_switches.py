@@ -1,0 +1,74 @@
+"""Switches there and back beside the application, while steps, followers and primaries are killed at random."""
+
+import os
+import random
+import time
+
+import pytest
+
+from steps.cluster._standby.role import Phase, role_of
+from tests.help.scenarios.cluster_health import topology
+from tests.help.scenarios.two_sites import RUN_SECONDS
+
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(3600)]
+
+SEEDS = [int(seed) for seed in os.environ.get("TIPHYS_SOAK_SEEDS", "").replace(",", " ").split()] or range(1, 21)
+ATTEMPTS = 5
+
+
+def crash_primary(site):
+    group = topology(site.platform, site.name)
+    if group.is_whole:
+        site.crash(group.primary)
+
+
+def inject_faults(chance, source, standby):
+    faults = {
+        "the demotion": lambda: source.kill_steps("demote-cluster"),
+        "the promotion": lambda: standby.kill_steps("promote-standby"),
+        "the follower": lambda: standby.kill_steps("follow-archive"),
+        "the archiver": lambda: source.kill_steps("archive-binlogs"),
+        "the source's primary": lambda: crash_primary(source),
+        "the standby's primary": lambda: crash_primary(standby),
+    }
+    for name in chance.sample(sorted(faults), 3):
+        time.sleep(chance.uniform(0, 10))
+        print(f"Killing {name} while the sites are {phase_of(source)} and {phase_of(standby)}.")
+        faults[name]()
+
+
+def phase_of(site):
+    return role_of(site.platform.kube.cluster(site.name)).phase
+
+
+def finish(site, run, runbook, **parameters):
+    """Repeat a run that has failed, as a person would."""
+    for _ in range(ATTEMPTS):
+        if (done := site.platform.ended(run, RUN_SECONDS)).phase == "Succeeded":
+            return
+        print(f"Repeating {run}: {done.next[0]['reason']}")
+        site.healthy()
+        assert phase_of(site) not in (Phase.DEMOTING, Phase.OPENING), "the rollback is incomplete"
+        run = site.platform.submit(runbook, cluster=site.name, dry_run=False, **parameters)
+    site.succeeded(run)
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_at_most_one_site_takes_writes_and_none_is_lost(platform, new_sites, seed):
+    chance = random.Random(seed)
+    # A killed primary causes a failover at one site and a full restart at the other. Each site has both roles.
+    sizes = chance.sample([1, 3], 2)
+    sites = new_sites(source_servers=sizes[0], servers=sizes[1])
+    with sites.running(seed=seed, hold_seconds=3):
+        for _ in range(2):
+            source, standby = sites.primary, sites.standby
+            standby.kill_steps("follow-archive")
+            promotion = standby.start_promotion()
+            demotion = platform.submit("demote-cluster", cluster=source.name, to=standby.standby_id, dry_run=False)
+            inject_faults(chance, source, standby)
+            finish(source, demotion, "demote-cluster", to=standby.standby_id)
+            finish(standby, promotion, "promote-standby")
+            source.healthy()
+            standby.healthy()
+            sites.exchange_roles()
+    print(f"Seed {seed}: {len(sites.application.history.acknowledged)} writes, with pauses of {sites.pauses()} s")

@@ -1,0 +1,97 @@
+"""Planned switches between a cluster and its standby."""
+
+import re
+from functools import partial
+
+import pytest
+
+from steps.clients.mysql.connection import query
+from tests.help import PROJECT
+from tests.help.application.connection import execute
+from tests.help.application.schema import SCHEMA, USER
+from tests.help.scenarios.platform_run import wait_for
+from tests.help.scenarios.shop_writers import connect
+from tests.help.scenarios.two_sites import Site
+
+pytestmark = [pytest.mark.variation, pytest.mark.timeout(1800)]
+
+EVENTS = "SELECT event_name FROM information_schema.events WHERE status = 'ENABLED' ORDER BY 1"
+NIGHTLY = f"CREATE EVENT {SCHEMA}.nightly ON SCHEDULE EVERY 1 DAY DO DO 1"
+
+
+def test_switch_there_and_back(new_sites):
+    sites = new_sites(NIGHTLY)
+    sites.primary.sql(f"CREATE EVENT {SCHEMA}.retired ON SCHEDULE EVERY 1 DAY DISABLE DO DO 1")
+    sites.standby.fails("load-sample-data", "works only on a cluster that takes writes")
+    used_id = sites.standby.standby_id
+    with sites.running(seed=2, hold_seconds=3):
+        for _ in range(2):
+            assert not sites.standby.sql(EVENTS)
+            reported = sites.switch()
+            print(f"Reported {reported} s without writes, and the clients saw {sites.pauses()[-1]:.1f} s.")
+            assert reported == pytest.approx(sites.pauses()[-1], abs=1)
+            assert sites.primary.sql(EVENTS) == [("nightly",), ("tick",)]
+    sites.primary.fails("demote-cluster", "was used in an earlier switch", to=used_id)
+    checked = sites.standby.succeeds("check-cluster")
+    listed = sites.standby.platform.tiphys("clusters").stdout
+    print(checked.outputs["summary"], listed, sep="\n")
+    assert sites.standby.standby_id in listed
+
+
+def test_demotion_is_refused_reverted_and_revoked(new_sites):
+    sites = new_sites(NIGHTLY)
+    source, standby = sites.primary, sites.standby
+    demotion = {"to": standby.standby_id, "dry_run": False}
+    source.sql("CREATE ROLE operations", "GRANT CONNECTION_ADMIN ON *.* TO operations", f"GRANT operations TO {USER}")
+    source.sql(f"CREATE PROCEDURE {SCHEMA}.add_probe() INSERT INTO {SCHEMA}.probes VALUES (-1)")
+    with connect(source.platform, source.name) as root:
+        for statement in ("XA START 'x'", f"INSERT INTO {SCHEMA}.probes VALUES (-2)", "XA END 'x'", "XA PREPARE 'x'"):
+            query(root, statement)
+        refused = source.fails("demote-cluster", "is not the ID", to="0123456789-abcdef")
+        query(root, "XA COMMIT 'x'")
+    for cause in (f"does not bind {USER}@%", "sessions of root", "add_probe", "prepared XA"):
+        assert cause in " ".join(refused.outputs["summary"].split())
+    source.sql("DROP ROLE operations")
+    demotion["accept"] = "definer-procedures"
+
+    source.sql(f"CREATE EVENT {SCHEMA}.slow ON SCHEDULE EVERY 1 DAY DO DO SLEEP(600)")
+    source.fails("demote-cluster", "An event is still running", transaction_seconds=1, **demotion)
+    assert not sites.try_write(source) and source.sql(EVENTS) == [("nightly",), ("slow",)]
+    source.sql(f"DROP EVENT {SCHEMA}.slow")
+    for (session,) in source.sql("SELECT id FROM performance_schema.processlist WHERE info = 'DO SLEEP(600)'"):
+        source.sql(f"KILL {session}")
+
+    source.succeeds("demote-cluster", **demotion)
+    sites.assert_read_only(source)
+    with sites.application.connect(source.router()) as connection:
+        execute(connection, "CALL add_probe()")
+    standby.fails("promote-standby", "after its demotion", dry_run=False)
+    sites.assert_read_only(standby)
+
+    unconfirmed = source.fails("demote-cluster", "not-promoted=true", reopen=True, dry_run=False)
+    source.succeeded(source.platform.run_command(unconfirmed.next[0]["manual"].splitlines()[-1]).name)
+    assert not sites.try_write(source) and source.sql(EVENTS) == [("nightly",)]
+    standby.fails("promote-standby", "for the record", dry_run=False, wait_seconds=1)
+
+    source.succeeds("demote-cluster", **demotion)
+    standby.succeeds("promote-standby", dry_run=False)
+    source.fails("demote-cluster", "has recorded its promotion", reopen=True, not_promoted=True, dry_run=False)
+    assert standby.sql(f"TABLE {SCHEMA}.probes") == source.sql(f"TABLE {SCHEMA}.probes")
+
+
+@pytest.mark.soak
+def test_commands_of_the_manual(platform, request):
+    standby_id = ""
+    east, west = Site(platform, "east"), Site(platform, "west")
+    for command in re.findall(r"^tiphys (.*)", (PROJECT / "docs/standby.md").read_text(), re.MULTILINE):
+        if "demote-cluster" not in command:
+            wait_for(lambda: not west.runs("promote-standby"), "the promotion")
+        done = platform.tiphys(*command.replace("STANDBY_ID", standby_id).split())
+        print(f"$ tiphys {command}\n{done.stdout}")
+        assert done.returncode == 0, done.stderr
+        if command == "clusters":
+            [standby_id] = re.findall(r"ID\s+(\w+-\w+)", done.stdout)
+            for name in ("east", "west"):
+                request.addfinalizer(partial(platform.kube.delete, "innodbclusters", name))
+    west.sql("CREATE SCHEMA moved")
+    wait_for(lambda: east.sql("SHOW SCHEMAS LIKE 'moved'"), "the way back")

@@ -1,0 +1,55 @@
+"""Tests of the findings about a standby."""
+
+import json
+from dataclasses import asdict
+
+import pytest
+
+from steps.cluster._standby import role, status
+from steps.cluster.health.finding import health
+from steps.cluster.policy.auto_repair import CURES
+from steps.cluster.resource import Cluster
+from steps.core.runbook import declarations
+
+NOW = 1_800_000_000
+EARLIER = NOW - 3600
+
+
+def standby(delay_seconds=0, uid="u", **reported):
+    stored = role.Role(uid=uid, phase="standby", standby_id="ab-cd", history="a/shop/1", delay_seconds=delay_seconds)
+    current = dict.fromkeys(("written", "until", "archived_until", "last_commit"), NOW) | {"standby_id": "ab-cd"}
+    annotations = {role.ANNOTATION: json.dumps(asdict(stored)), status.ANNOTATION: json.dumps(current | reported)}
+    return Cluster(metadata={"name": "copy", "uid": "u", "annotations": annotations})
+
+
+@pytest.mark.parametrize(
+    ("state", "severity", "text"),
+    [
+        ({"last_commit": EARLIER}, "ok", "has been idle"),
+        ({"last_commit": EARLIER, "archived_until": EARLIER, "until": EARLIER}, "warning", "has not advanced"),
+        ({"until": EARLIER}, "warning", "backlog"),
+        ({"until": EARLIER, "delay_seconds": 3600}, "ok", "60 min old (delay 60 min)"),
+        ({"written": EARLIER, "until": EARLIER}, "warning", "60 min old; its follower does not report"),
+        ({"standby_id": "earlier"}, "warning", "does not report"),
+        ({"failure": "a gap"}, "critical", "a gap"),
+        ({"local_writes": "a row"}, "critical", "diverged"),
+        ({"risks": [["no Secret", "copy it"]]}, "warning", "no Secret"),
+    ],
+)
+def test_findings(state, severity, text):
+    findings = status.judge_role(standby(**state), NOW)
+    assert health(findings) == severity and text in findings[-1].seen
+
+
+def test_copy_of_the_resource_is_not_the_same_standby():
+    assert not role.role_of(standby(uid="another")).standby_id
+
+
+@pytest.mark.parametrize("text", ["{", "[]", '{"uid": "u", "phase": "later"}'])
+def test_unreadable_role_counts_as_fenced(text):
+    assert not role.role_of(Cluster(metadata={"uid": "u", "annotations": {role.ANNOTATION: text}})).is_primary
+
+
+@pytest.mark.parametrize("runbook", [role.CREATE, role.DEMOTE, role.PROMOTE])
+def test_only_a_person_can_change_a_role(runbook):
+    assert declarations()[runbook].webhook is None and runbook not in CURES

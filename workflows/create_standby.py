@@ -1,0 +1,60 @@
+"""Creates a read-only cluster that follows another one's binlog archive."""
+
+from hera.workflows import Parameter, Step, Steps, WorkflowTemplate
+
+from steps.runbooks.create_standby._step import create_standby, plan_standby
+from steps.runbooks.deploy_cluster.step import deploy_cluster
+from steps.runbooks.restore.find_backup import find_backup
+from steps.runbooks.restore.step import restore
+from workflows.building.containers import call, container, output_of
+from workflows.building.pack import runbook, workflow_parameters
+from workflows.building.sizes import READING
+from workflows.restore import _creation
+
+DESCRIPTION = """\
+Restores a new cluster, and keeps it following the binlog archive of `from-cluster` or a mirror of it. Applications can
+read it, but cannot write, and its events do not run. Set `like=backup` to give it the source's spec.
+
+On a demoted cluster, it follows the new primary without a new copy. On a standby, it changes the delay or the bucket.
+"""
+
+_OF_NEW_CLUSTER = (
+    "like",
+    "servers",
+    "version",
+    "mycnf",
+    "storage",
+    "environment",
+    "drills",
+    "backups",
+    "binlogs",
+    "parallel",
+)
+
+
+def build() -> WorkflowTemplate:
+    of_restore = {each.name: each for each in workflow_parameters([restore, find_backup, deploy_cluster])}
+    parameters = [*workflow_parameters([plan_standby]), *(of_restore[name] for name in _OF_NEW_CLUSTER)]
+    exposed = {each.name for each in parameters}
+    fixed = {name: each.value or "" for name, each in of_restore.items() if name not in exposed}
+    fixed |= {"backup": "{{inputs.parameters.backup}}", "from-cluster": "", "skip-gtid": ""}
+    fixed |= {"create": "true", "routers": "0", "keep-events-disabled": "true"}
+    with runbook(
+        "create-standby",
+        title="Create a standby",
+        summary="Creates a read-only cluster that follows another.",
+        description=DESCRIPTION,
+        parameters=parameters,
+        entrypoint="standby",
+    ) as template:
+        plan = container(plan_standby, s3=True, backup_key=True, size=READING)
+        creation, _ = _creation(fixed)
+        creation.inputs = [Parameter(name="backup")]
+        start = container(create_standby, s3=True, backup_key=True, size=READING)
+        with Steps(name="standby"):
+            call(plan_standby, plan)
+            backup = Parameter(name="backup", value=output_of(plan_standby, "chosen"))
+            restores = f"{output_of(plan_standby, 'restores')} == true"
+            Step(name="create-and-restore", template=creation.name, arguments=[backup], when=restores)
+            call(create_standby, start, when=f"{output_of(plan_standby, 'go')} == true")
+    return template
