@@ -134,6 +134,7 @@ def _lists(templates: list[dict[str, Any]]) -> str:
             "have no dry run": not runbook.dry_run,
             "need approval in production": runbook.approval,
             "need approval only on a protected cluster": runbook.needs_approval and not runbook.approval,
+            "work on a [standby](standby.md)": runbook.on_standby,
             "webhooks and GitHub can start": runbook.webhook is not None,
             "webhooks and GitHub cannot start": runbook.webhook is None,
             "can change the spec, and have the output `git-change`": any(p["name"] == "git-change" for p in outputs),

@@ -243,6 +243,8 @@
       NetworkPolicy, the drill that created it.
     tiphys.dev/rollback: A key in a cluster lock's state. The lock must not be released without your runbook's rollback.
     tiphys.dev/topology: An annotation that records multi-primary mode, which can outlast its run.
+    tiphys.dev/site-role: An annotation with the role of a [standby](standby.md) or a demoted cluster.
+    tiphys.dev/standby-status: An annotation with the last report of a standby's follower.
     tiphys.dev/move: An annotation with the state of a [move from a running server](migrate-in.md).
     tiphys.dev/seen-primary: An annotation with the primary that the last hourly check found.
     tiphys.dev/run-history: An annotation with what the attempts of the active run have done and measured.
@@ -311,6 +313,7 @@
     TIPHYS_ANSWERED_RUN: The run in which the answer to the approval form was checked.
     TIPHYS_RUN_SECONDS: The seconds since the run started.
     TIPHYS_PLAN: Digests of the plan that awaits approval or was approved.
+    TIPHYS_ON_STANDBY: Set if a custom runbook declares that it works on a standby.
     TIPHYS_RUNBOOK: The runbook whose output `next` the step writes.
     TIPHYS_MUTEXES: The mutexes for which the run has queued.
     TIPHYS_RESTORE: The parameters of a restore, for the step that creates its cluster.

@@ -18,18 +18,7 @@ read it, but cannot write, and its events do not run. Set `like=backup` to give 
 On a demoted cluster, it follows the new primary without a new copy. On a standby, it changes the delay or the bucket.
 """
 
-_OF_NEW_CLUSTER = (
-    "like",
-    "servers",
-    "version",
-    "mycnf",
-    "storage",
-    "environment",
-    "drills",
-    "backups",
-    "binlogs",
-    "parallel",
-)
+_OF_NEW_CLUSTER = ("servers", "version", "mycnf", "storage", "environment", "drills", "backups", "binlogs", "parallel")
 
 
 def build() -> WorkflowTemplate:

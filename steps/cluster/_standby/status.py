@@ -32,7 +32,7 @@ class FollowerStatus:
         archived_until: The same for the source's archive. An archiver advances it even if the source is idle.
         last_commit: The newest commit in that archive.
         checked: The cluster's own transactions that did not change the application's data.
-        local_writes: A description of those that did.
+        local_writes: A description of those that did, or that cannot be checked. `local_gtids` has their GTIDs.
         interruption: Why the follower waits, if that can end by itself.
         failure: Why the follower cannot continue.
         cure: The advice for `failure`, as JSON.
@@ -48,6 +48,7 @@ class FollowerStatus:
     max_lag_seconds: float = 0
     checked: str = ""
     local_writes: str = ""
+    local_gtids: str = ""
     interruption: str = ""
     failure: str = ""
     cure: str = ""
@@ -91,7 +92,9 @@ def judge_role(cluster: Cluster, now: float) -> list[Finding]:
     if status.local_writes:
         seen = f"it has diverged from its source: {status.local_writes}"
         means = "its data may differ, so a promotion is refused"
-        findings.append(Finding(CHECK, CRITICAL, seen, means, advice=[new_standby_advice(cluster)]))
+        reason = "If you know that these transactions have left no difference, accept them."
+        accept = role.following(cluster.name, reason, advice.Risk.DATA_LOSS, skip_gtid=status.local_gtids)
+        findings.append(Finding(CHECK, CRITICAL, seen, means, advice=[new_standby_advice(cluster), accept]))
     means = "the standby may not be able to replace its source"
     return [*findings, *(Finding(CHECK, WARNING, seen, means, action) for seen, action in status.risks)]
 

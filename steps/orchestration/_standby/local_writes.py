@@ -43,6 +43,11 @@ class LocalWrites:
         future = GtidSet(dict.fromkeys(uuids_of(of_others) - {primary.member.id}, _ALL_NUMBERS))
         self._reading = start_daemon(lambda: self._read(of_others | future | self.checked | self._purged))
 
+    @property
+    def listed(self) -> GtidSet:
+        """The writes that were found, and the transactions that cannot be checked."""
+        return GtidSet.of(self._found.copy()) | self._purged
+
     def close(self) -> None:
         self._ended.set()
 

@@ -3,6 +3,7 @@
 import time
 from dataclasses import dataclass, replace
 
+from steps.backups.like import like as like_option
 from steps.clients.kube.pods import is_ready
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import query
@@ -31,6 +32,7 @@ from steps.runbooks.create_standby._start import find_start
 
 @dataclass(frozen=True, kw_only=True)
 class PlanOptions(StandbyOptions):
+    like: str | None = option_field(like_option)
     dry_run: bool = option_field(dry_run_option)
 
 
@@ -59,8 +61,9 @@ def plan_standby(options: PlanOptions) -> PlanOutputs:
     elif asks_for_approval(options.namespace, options.cluster):
         heading = AWAITS_APPROVAL
     delay = f", {format_duration(start.role.delay_seconds)} behind" if start.role.delay_seconds else ""
+    like = f", with the spec of {options.like}" if options.like else ""
     actions = [
-        f"create the cluster from {start.backup}" if start.backup else "keep the data that it has",
+        f"create the cluster from {start.backup}{like}" if start.backup else "keep the data that it has",
         f"keep applications from writing, and follow the history {start.role.history}{delay}",
         *([f"ignore the transactions {options.skip_gtid}"] if options.skip_gtid else []),
     ]

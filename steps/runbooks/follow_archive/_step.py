@@ -151,7 +151,9 @@ class _Follower:
                     time.sleep(POLL_SECONDS)
 
     def _note_local_writes(self, local: LocalWrites) -> None:
-        self._status = replace(self._status, local_writes=local.describe(), checked=str(local.checked))
+        self._status = replace(
+            self._status, local_writes=local.describe(), local_gtids=str(local.listed), checked=str(local.checked)
+        )
 
     def _note_progress(self, source: Source, position: GtidSet) -> None:
         until, extent = source.complete_until(position), source.extent

@@ -2,17 +2,18 @@
 
 import time
 from abc import abstractmethod
-from collections.abc import Callable
-from contextlib import AbstractContextManager, closing
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import cached_property, partial
 
+from steps.backups.loading.stranded_servers import release_servers, wait_for_servers
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.conditional import probe_key
-from steps.cluster._standby.fence import Primary, control_primary, open_primary
+from steps.cluster._standby.fence import Primary, admitting_operator, control_primary, open_primary
 from steps.cluster._standby.role import Phase, Role, change_role, role_of
 from steps.cluster._standby.status import new_standby_advice, status_of
 from steps.cluster.client import CLUSTERS
@@ -95,8 +96,10 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
             return ""
         return f"the standby has diverged from its source ({writes}): to keep these changes, add {DIVERGENCE} to accept"
 
-    def observe(self) -> AbstractContextManager[object]:
-        return fail_on_sigterm()
+    @contextmanager
+    def observe(self) -> Iterator[None]:
+        with fail_on_sigterm(), admitting_operator(self.kube, self.cluster, partial(release_servers, self.kube)):
+            yield
 
     def apply(self, found: Found) -> None:
         if found.role.phase == Phase.STANDBY:
@@ -181,6 +184,8 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
             )
         except StepError as error:
             offer(submit(BACKUP, f"The backup was not started: {error}", cluster=self.cluster))
+        # A primary that has crashed during the replay keeps its channel, and no follower is left to remove that.
+        wait_for_servers(self.kube, self.cluster, self.credentials, FAILOVER_SECONDS)
 
     def outputs(self, summary: str, found: Found | None) -> PromoteOutputs:
         role = role_of(self.kube.cluster(self.cluster))

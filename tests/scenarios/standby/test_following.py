@@ -78,10 +78,13 @@ def test_delayed_standby_stops_before_a_mistake(platform, backup_key, new_sites)
 
     standby.sql(f"INSERT INTO {SCHEMA}.probes VALUES (-1)")
     wait_for(lambda: status(standby).local_writes, "the divergence to be reported")
-    standby.fails("check-cluster", "has diverged")
+    checked = standby.fails("check-cluster", "has diverged")
+    [accept] = [each for each in checked.next if "skip-gtid" in each.get("parameters", {})]
+    standby.succeeded(platform.follow(accept).name)
+    standby.sql(f"INSERT INTO {SCHEMA}.probes VALUES (-2)")
     standby.fails("promote-standby", "has diverged", before_gtid=mistake, **FORCED)
     standby.approves("promote-standby", before_gtid=mistake, **FORCED | {"accept": "data-loss,divergence"})
-    assert standby.sql(PROBES) == [(-1,), (0,)]
+    assert standby.sql(PROBES) == [(-2,), (-1,), (0,)]
 
 
 @pytest.mark.soak

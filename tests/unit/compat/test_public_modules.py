@@ -10,6 +10,18 @@ NEW_PUBLIC_MODULES: set[str] = {
     "steps.runbooks.mirror_backups.runbook",
     "workflows.end_sessions",
     "workflows.mirror_backups",
+    "steps.runbooks.create_standby",
+    "steps.runbooks.create_standby.runbook",
+    "workflows.create_standby",
+    "steps.runbooks.demote_cluster",
+    "steps.runbooks.demote_cluster.runbook",
+    "workflows.demote_cluster",
+    "steps.runbooks.follow_archive",
+    "steps.runbooks.follow_archive.runbook",
+    "workflows.follow_archive",
+    "steps.runbooks.promote_standby",
+    "steps.runbooks.promote_standby.runbook",
+    "workflows.promote_standby",
 }
 """The modules that are public on purpose, and that no release has recorded yet."""
 

@@ -27,7 +27,7 @@ DRY = [name for name, each in RULES.items() if each.dry_run]
 REPAIRS = ["rebuild-member", "recover-table", "switch-primary", "undo-transaction"]
 OUTPUTS = {
     **dict.fromkeys(("go", "goes-on", "sound"), "true"),
-    **dict.fromkeys(("needs-approval", "needs-backup", "goes-back", "full"), "false"),
+    **dict.fromkeys(("needs-approval", "needs-backup", "goes-back", "full", "restores"), "false"),
     "node": "node-1",
 }
 STORED: dict[tuple[str, str, str], dict[str, Any]] = {}

@@ -43,15 +43,15 @@ spec:
       - name: timeout-seconds
         description: Seconds to wait for the servers, and for the Routers and the follower.
         value: "600"
+      - name: like
+        description: Name of a cluster whose settings the new cluster copies, or `backup` to copy the settings that are stored in the backup. The settings are storage, resources, mycnf, TLS, placement, service account and size. A parameter that differs from its default overrides the copied setting. If empty, no settings are copied.
+        value: ''
       - name: dry-run
         description: Show the plan without changing anything. Fails if the real run would be refused.
         enum:
           - "true"
           - "false"
         value: "false"
-      - name: like
-        description: Name of a cluster whose settings the new cluster copies, or `backup` to copy the settings that are stored in the backup. The settings are storage, resources, mycnf, TLS, placement, service account and size. A parameter that differs from its default overrides the copied setting. If empty, no settings are copied.
-        value: ''
       - name: servers
         description: Number of MySQL servers. An odd number is recommended.
         value: "3"
@@ -161,6 +161,7 @@ spec:
           - "--skip-gtid={{inputs.parameters.skip-gtid}}"
           - "--routers={{inputs.parameters.routers}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
+          - "--like={{inputs.parameters.like}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
         command:
@@ -333,6 +334,7 @@ spec:
           - name: skip-gtid
           - name: routers
           - name: timeout-seconds
+          - name: like
           - name: dry-run
           - name: can-ask
             value: "false"
@@ -2351,6 +2353,8 @@ spec:
                   value: '{{workflow.parameters.routers}}'
                 - name: timeout-seconds
                   value: '{{workflow.parameters.timeout-seconds}}'
+                - name: like
+                  value: '{{workflow.parameters.like}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
                 - name: can-ask

@@ -201,6 +201,8 @@ def binlogs() -> Iterator[History]:
     summary = "2 mirrors in NS do not have a current copy of the backups."
     yield History("mirror").set(END - 30 * MINUTE, "mirrors_failing", 2).fires("MirrorFailing", summary)
     yield History("mirror-briefly").set(END - 25 * MINUTE, "mirrors_failing", 2)
+    summary = "2 standbys in NS are not ready for a promotion."
+    yield History("standby").set(END - 30 * MINUTE, "standbys_failing", 2).fires("StandbyFailing", summary)
     for clusters, minutes, age in ((1, 10, ""), (1, 20, "20m 0s"), (0, 70, ""), (0, 80, "1h 20m 0s")):
         history = History(f"binlog-schedule-{minutes}").set(0, "binlog_clusters", clusters)
         history.set(0, "binlog_schedule_timestamp_seconds", END - minutes * MINUTE)

@@ -82,7 +82,7 @@ class Cluster:
             self.worked.append(name)
         if name == "drill-approval" and "--approve=YES" in arguments:
             return End(0, self.check_answer(environment) if self.answer_outputs is None else self.answer_outputs)
-        results = dict.fromkeys(("go", "goes-on", "needs-approval"), "true")
+        results = dict.fromkeys(("go", "goes-on", "restores", "needs-approval"), "true")
         results |= {"goes-back": "false", "needs-backup": "true", "kind": "dump"}
         return End(10 if "--approve=NO" in arguments else 0, results)
 

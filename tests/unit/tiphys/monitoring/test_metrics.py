@@ -89,7 +89,9 @@ def test_metric_has_the_same_definition_in_all_templates() -> None:
         meanings[each["name"]].add((each["help"], "gauge" in each, keys))
         assert re.fullmatch(r"tiphys_[a-z_]+", each["name"]) and each["help"].endswith(".")
         assert each["name"].endswith("_total") == ("counter" in each)
-        of_namespace = each["name"].startswith(("tiphys_binlog_", "tiphys_schedule_", "tiphys_check_", "tiphys_mirror"))
+        of_namespace = each["name"].startswith(
+            ("tiphys_binlog_", "tiphys_schedule_", "tiphys_check_", "tiphys_mirror", "tiphys_standby")
+        )
         assert keys[0] == "cluster_namespace" and ("cluster" in keys) != of_namespace
     assert {name: found for name, found in meanings.items() if len(found) > 1} == {}
 

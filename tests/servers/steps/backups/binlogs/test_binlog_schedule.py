@@ -19,6 +19,7 @@ from steps.backups.status.binlogs import binlog_status
 from steps.clients.kube.workflows import INSTANCE_LABEL
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
+from steps.cluster._standby.role import Role, change_role, role_of
 from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Temporary
@@ -28,7 +29,7 @@ from steps.runbooks.archive_binlogs.history import history_of
 from steps.runbooks.schedule_binlogs.step import reconcile
 from tests.help.backups.binlogs import Archived, purge
 from tests.help.workflows.roles import may
-from workflows import archive_binlogs, backup, guard_joins, mirror_backups
+from workflows import archive_binlogs, backup, follow_archive, guard_joins, mirror_backups
 
 
 class Schedule:
@@ -72,7 +73,7 @@ def schedule(kube, bucket, monkeypatch):
     for resource in ("innodbclusters", "workflows", "workflowtemplates"):
         for item in kube.all(resource):
             kube.delete(resource, item["metadata"]["name"])
-    for module in (archive_binlogs, backup, guard_joins, mirror_backups):
+    for module in (archive_binlogs, backup, follow_archive, guard_joins, mirror_backups):
         kube.create("workflowtemplates", module.build().to_dict())
     kube.create("innodbclusters", new_cluster("other", ClusterRequest(1, 0, backups="on")))
     return Schedule(kube, bucket)
@@ -245,3 +246,13 @@ def test_silent_mirror_is_removed(schedule):
     archiver, _ = schedule.tick()
     schedule.tick(minutes=11)
     assert schedule.runs() == [archiver]
+
+
+def test_standby_gets_a_follower_which_is_replaced_if_it_is_silent(schedule):
+    [archiver] = schedule.tick()
+    old = role_of(schedule.kube.cluster(schedule.name))
+    change_role(schedule.kube, schedule.name, old, Role(uid=old.uid, phase="standby", history="a/b/c"))
+    [first] = schedule.tick()
+    assert first.startswith("follow-archive") and schedule.outputs.failing_standbys == 1
+    [second] = schedule.tick(minutes=11)
+    assert set(schedule.runs()) == {archiver, second}
