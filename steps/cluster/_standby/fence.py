@@ -72,7 +72,7 @@ class Primary:
         if self.is_fenced() and wait_for_gtids(self.connection, received, BACKLOG_SECONDS) and self.has_role():
             query(self.connection, "SET GLOBAL super_read_only = OFF")
             if self.has_role():
-                log("operator-admitted", primary=self.member.pod)
+                log("standby-primary-prepared", primary=self.member.pod)
                 return
             query(self.connection, "SET GLOBAL super_read_only = ON")
         raise Temporary(f"{self.member.pod} is still taking over as the primary, or has lost that role.")

@@ -8,12 +8,15 @@ import pytest
 
 from steps.cluster._standby.role import Phase, role_of
 from tests.help.scenarios.cluster_health import topology
+from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.two_sites import RUN_SECONDS
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3600)]
 
 SEEDS = [int(seed) for seed in os.environ.get("TIPHYS_SOAK_SEEDS", "").replace(",", " ").split()] or range(1, 21)
 ATTEMPTS = 5
+IMPATIENT = {"transaction_seconds": 2, "accept": "running-ddl"}
+"""With the defaults, most faults would only hit the wait for a quiet moment."""
 
 
 def crash_primary(site):
@@ -31,8 +34,9 @@ def inject_faults(chance, source, standby):
         "the source's primary": lambda: crash_primary(source),
         "the standby's primary": lambda: crash_primary(standby),
     }
+    wait_for(lambda: phase_of(source) != Phase.PRIMARY or not source.runs("demote-cluster"), "the demotion to start")
     for name in chance.sample(sorted(faults), 3):
-        time.sleep(chance.uniform(0, 10))
+        time.sleep(chance.uniform(0, 12))
         print(f"Killing {name} while the sites are {phase_of(source)} and {phase_of(standby)}.")
         faults[name]()
 
@@ -64,9 +68,10 @@ def test_at_most_one_site_takes_writes_and_none_is_lost(platform, new_sites, see
             source, standby = sites.primary, sites.standby
             standby.kill_steps("follow-archive")
             promotion = standby.start_promotion()
-            demotion = platform.submit("demote-cluster", cluster=source.name, to=standby.standby_id, dry_run=False)
+            request = {"to": standby.standby_id, **IMPATIENT}
+            demotion = platform.submit("demote-cluster", cluster=source.name, dry_run=False, **request)
             inject_faults(chance, source, standby)
-            finish(source, demotion, "demote-cluster", to=standby.standby_id)
+            finish(source, demotion, "demote-cluster", **request)
             finish(standby, promotion, "promote-standby")
             source.healthy()
             standby.healthy()
