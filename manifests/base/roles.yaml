@@ -509,6 +509,10 @@ rules:
   - apiGroups: ["argoproj.io"]
     resources: ["workflowtemplates"]
     verbs: ["get"]
+  # A memoized resubmit that hangs releases its locks only if it is deleted.
+  - apiGroups: ["argoproj.io"]
+    resources: ["workflows"]
+    verbs: ["delete"]
 ---
 # The notify step reads its own run and the destinations, and records what it has sent.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -49,6 +49,7 @@ from steps.orchestration.schedules.backups import start_due_backup
 from steps.orchestration.schedules.idle import resume_if_needed
 from steps.orchestration.schedules.start import select_clusters
 from steps.runbooks.reap import dead_letters
+from steps.runbooks.reap._memoized_runs import is_stuck
 
 SCRATCH_TIMEOUT = 60.0
 """Timeout for deleting one scratch cluster, in addition to its pods' grace period.
@@ -110,6 +111,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
     with errors.collect(what="join guards that were declined"):
         _remove_declined_guards(kube, found.clusters, found.at)
     reaper.stop_orphaned_drills()
+    reaper.delete_stuck_runs()
     reaper.release_cordons()
     reaper.remove_policies()
     reaper.clean_clusters(primary_deadline)
@@ -190,6 +192,13 @@ class _Reaper:
         for run in stop_drills.orphans(self.found.runs):
             with self.errors.collect(run=run, what="orphaned drill of a game day"):
                 stop_drills.stop(self.kube, run)
+                self.count += 1
+
+    def delete_stuck_runs(self) -> None:
+        for run in (each for each in self.found.runs if is_stuck(each, self.found.at)):
+            with self.errors.collect(run=name_of(run), what="memoized resubmit"):
+                self.kube.delete("workflows", name_of(run), uid=run["metadata"]["uid"])
+                log("leftover-removed", workflow=name_of(run), what="a memoized resubmit that Argo cannot finish")
                 self.count += 1
 
     def release_cordons(self) -> None:

@@ -91,15 +91,24 @@ def test_approval(runs, platform, subject):
 @pytest.mark.kubernetes
 @pytest.mark.skipif(not shutil.which("argo"), reason="the program argo is not on PATH")
 def test_memoized_resubmit(runs, platform, subject):
-    """The first run is approved, and then fails. Its copy must not inherit that approval."""
+    """The first run is approved, and then fails. Its copy must not inherit that approval, or keep its locks."""
     set_metadata(runs, "labels", "tiphys.dev/protected", "on")
     first = platform.submit("create-database", cluster=subject.name, database="memoized", secret="memoized")
     wait_for_form(platform, first)
     platform.kubectl("create", "secret", "generic", "memoized", "--from-literal=owner=another")
     assert answer(platform, first, "YES").phase == "Failed"
     platform.kubectl("delete", "secret", "memoized")
-    second = answer(platform, platform.call("argo", "resubmit", "--memoized", first, "--output=name").strip(), "NO")
-    assert second.phase == "Failed" and "skipped the check of its approval" in str(second.workflow["status"])
+    second = platform.call("argo", "resubmit", "--memoized", first, "--output=name").strip()
+
+    def is_deleted_or_asks():
+        platform.succeeds("reap-once")
+        run = platform.kube.find("workflows", second)
+        return run is None or suspended_nodes(run)
+
+    wait_for(is_deleted_or_asks, f"{second} to ask for approval, or to be deleted because it hangs", 300)
+    if platform.kube.find("workflows", second):
+        assert "skipped the check of its approval" in str(answer(platform, second, "NO").workflow["status"])
+    assert answer(platform, platform.submit("switch-primary", cluster=subject.name), "NO").phase == "Failed"
     assert not any(subject.everywhere("SHOW SCHEMAS LIKE 'memoized'"))
 
 

@@ -37,3 +37,9 @@ rules:
       - workflowtemplates
     verbs:
       - get
+  - apiGroups:
+      - argoproj.io
+    resources:
+      - workflows
+    verbs:
+      - delete
