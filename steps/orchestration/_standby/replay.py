@@ -110,15 +110,17 @@ class _Feed:
         self._output = _OutputLog()
         self._unconfirmed: deque[tuple[GtidSet, int]] = deque()
         self._first_connection = threading.Lock()
+        self._end_of_connection: Exception = Temporary("The primary has lost its connection to this step.")
 
     def __call__(self, _known: GtidSet) -> Iterator[Event | None]:
         if not self._first_connection.acquire(blocking=False):
-            raise Temporary("The primary has lost its connection to this step.")
+            raise self._end_of_connection  # The primary also reconnects after an error of this feed.
         try:
             while not self.ended.is_set():
                 yield from self._send(self.goal)
                 yield from self._wait_until(lambda: not self._sent.contains(self.goal.gtids))
-        except StepError:
+        except Exception as error:
+            self._end_of_connection = error
             yield from self._wait_until(lambda: self._last_sent is None or self._last_sent in self.position)
             raise
 

@@ -33,6 +33,7 @@ from steps.runbooks.follow_archive._readiness import Readiness
 POLL_SECONDS = 1.0
 REPORT_SECONDS = 20.0
 """Interval of the reports. Each update of the InnoDBCluster also wakes the operator."""
+INTERRUPTION_SECONDS = 3.0
 RETRY_SECONDS = 30.0
 """Pause after a failure, whose cause a person may remove at any time."""
 MAX_MESSAGE = 1000
@@ -95,7 +96,7 @@ class _Follower:
                 self._work()
             except Temporary as error:
                 self._status = replace(self._status, interruption=_clause(error))
-                self._pause(POLL_SECONDS)
+                self._pause(INTERRUPTION_SECONDS)
             except StepError as error:
                 cure = advice.dumps(error.advice or self._cures(error))
                 self._status = replace(self._status, interruption="", failure=_clause(error), cure=cure)

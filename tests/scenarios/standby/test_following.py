@@ -69,7 +69,7 @@ def test_delayed_standby_stops_before_a_mistake(platform, backup_key, new_sites)
 
     def drops():
         found = json.loads(platform.tiphys(*search).stdout)["transactions"]
-        return [each["gtid"] for each in found if (each["statement"] or "").startswith("DROP")]
+        return [each["gtid"] for each in found if (each["statement"] or "").startswith("DROP TABLE")]
 
     [mistake] = wait_for(drops, "the mistake to be archived")
     standby.fails("promote-standby", "needs a target", **FORCED)
