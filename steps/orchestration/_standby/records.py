@@ -13,6 +13,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 
 FOLDER = "history/.switches"
+MAX_BYTES = 1 << 20
 
 
 class Kind(StrEnum):
@@ -64,7 +65,9 @@ class Record:
 def record_keys(bucket: Bucket, cluster: str = "") -> list[str]:
     """Return the keys for ``NAMESPACE/CLUSTER`` or all clusters, newest first. A revocation precedes its demotion."""
     keys = bucket.keys(f"{FOLDER}/{cluster}/" if cluster else f"{FOLDER}/")
-    return sorted((key for key in keys if _NAME.fullmatch(key.split("/", 4)[-1])), reverse=True)
+    return sorted(
+        (key for key in keys if keys[key] <= MAX_BYTES and _NAME.fullmatch(key.split("/", 4)[-1])), reverse=True
+    )
 
 
 def read_records(bucket: Bucket, cluster: str = "", standby_id: str = "") -> list[Record]:

@@ -11,6 +11,7 @@ from steps.backups.binlogs.replay.channel import CONNECT_SECONDS, _check_applier
 from steps.backups.binlogs.replay.feed import AHEAD_BYTES, KEEPALIVE_SECONDS, _OutputLog
 from steps.backups.binlogs.replay.source_server import serve
 from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
 from steps.clients.mysql.binlog.events import Event
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import Gtid, GtidSet
@@ -68,7 +69,7 @@ class Replay:
 
     def _open(self, position: GtidSet, goal: Goal) -> "_Feed":
         connection = self._primary.connection
-        feed = self._feed = _Feed(self._source, self._primary.credentials.user, position, goal)
+        feed = self._feed = _Feed(self._source, self._primary, position, goal)
         [(version,)] = query(connection, "SELECT @@version")
         self._server = self._channel.enter_context(serve(connection.local_address, version, feed))
         self._channel.callback(feed.ended.set)
@@ -98,12 +99,15 @@ class Replay:
 class _Feed:
     """The events for one connection of the primary. Another thread keeps `position` and `goal` up to date."""
 
-    def __init__(self, source: Source, administrator: str, position: GtidSet, goal: Goal) -> None:
+    def __init__(self, source: Source, primary: Primary, position: GtidSet, goal: Goal) -> None:
         self.position = position
         self.goal = goal
         self.ended = threading.Event()
         self._source = source
-        self._accounts = Selection(exclude_users=(administrator, source.extent.archive.history.administrator))
+        self._accounts = Selection(
+            exclude_users=(primary.credentials.user, source.extent.archive.history.administrator)
+        )
+        [(self._size_limit,)] = query(primary.connection, f"SELECT @@{TRANSACTION_LIMIT}")
         self._number = source.first_missing(position)
         self._sent = position
         self._last_sent: Gtid | None = None
@@ -131,6 +135,9 @@ class _Feed:
             for piece, reader in pieces:
                 self._unconfirmed.append((piece.gtids & wanted, self._output.size))
                 for transaction in (each for each in reader.transactions() if each.gtid in wanted):
+                    if 0 < self._size_limit < transaction.size:  # MySQL's error is the same as in a failover.
+                        reason = f"its {transaction.size:,} bytes exceed {TRANSACTION_LIMIT}; see set-config"
+                        raise Unappliable(str(transaction.gtid), reason)
                     events = for_standby(transaction, reader.checksum_bytes, self._accounts)
                     yield from self._output.continue_from(piece.source, reader)
                     yield from map(self._output.rewrite, events)

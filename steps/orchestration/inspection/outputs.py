@@ -178,7 +178,9 @@ def failure(problems: Sequence[tuple[str, Finding]], fail_on: str) -> StepError 
 
 def _lags(examined: Sequence[CheckedCluster], missing: Missing) -> str:
     findings = [*(each for cluster in examined for each in cluster.findings), *(each for _, each in missing)]
-    return "".join(f"; {each.seen}" for each in findings if each.severity == OK and each.check in ("move", "mirror"))
+    return "".join(
+        f"; {each.seen}" for each in findings if each.severity == OK and each.check in ("move", "mirror", "standby")
+    )
 
 
 def _healthy_summary(examined: Sequence[CheckedCluster], unchecked: Sequence[str], missing: Missing) -> str:

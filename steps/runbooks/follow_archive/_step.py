@@ -6,6 +6,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 
 from steps.backups.loading.stranded_servers import release_servers
+from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3._time_limits import short_time_limits
@@ -101,6 +102,8 @@ class _Follower:
                 cure = advice.dumps(error.advice or self._cures(error))
                 self._status = replace(self._status, interruption="", failure=_clause(error), cure=cure)
                 self._pause(RETRY_SECONDS)
+        if self._status.checked != self._reported.checked:
+            self._save()  # The run for which the follower pauses may purge the binary logs.
 
     def _is_current(self) -> bool:
         cluster = self._kube.find_cluster(self._cluster.name)
@@ -168,7 +171,7 @@ class _Follower:
         )
 
     def _report(self) -> None:
-        old, new = self._reported, replace(self._status, written=time.time())
+        old, new = self._reported, self._status
         is_news = (old.failure, bool(old.local_writes), bool(old.interruption)) != (
             new.failure,
             bool(new.local_writes),
@@ -176,10 +179,14 @@ class _Follower:
         )
         if is_news:
             log("follower-state-changed", problem=new.failure or new.interruption or new.local_writes)
-        if is_news or new.written - old.written >= REPORT_SECONDS:
-            with suppress(Temporary):
-                save_status(self._kube, self._cluster.name, new)
-                self._reported = new
+        if is_news or time.time() - old.written >= REPORT_SECONDS:
+            self._save()
+
+    def _save(self) -> None:
+        status = replace(self._status, written=time.time())
+        with suppress(Temporary, NotFound):
+            save_status(self._kube, self._cluster.name, status)
+            self._reported = status
 
     def _cures(self, error: StepError) -> list[advice.Advice]:
         action = f"Remove that cause. The follower tries again every {RETRY_SECONDS:.0f} s."

@@ -1,17 +1,22 @@
 """A standby through failures, routine changes and a forced promotion."""
 
+import base64
 import json
 import time
 from datetime import UTC, datetime
 
 import pytest
 
+from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
 from steps.clients.kube.pods import name_of
 from steps.cluster._standby.status import status_of
 from tests.help.application.schema import SCHEMA, USER
 from tests.help.mysql.moving_shop import repeating
-from tests.help.scenarios.platform_run import wait_for
+from tests.help.s3.second_bucket import bucket_secret
+from tests.help.scenarios.platform_run import older_version, wait_for
 from tests.help.scenarios.schedules import postponed
+from tests.help.scenarios.two_sites import Site
+from tiphys.local.mysql.packages import find
 
 pytestmark = [pytest.mark.variation, pytest.mark.timeout(3600)]
 
@@ -125,3 +130,49 @@ def test_fence_holds_through_failures_and_routine_changes(platform, new_sites):
             print(standby.succeeds(runbook, **parameters).outputs.get("summary"))
             assert_following()
     assert not status(standby).local_writes
+
+
+@pytest.mark.soak
+def test_follower_resumes_after_a_cure_and_promotion_needs_no_source_bucket(platform, new_sites):
+    with bucket_secret(platform.kube, platform.kube.secret("tiphys-s3")) as secret:
+        sites = new_sites(from_bucket=secret)
+        source, standby = sites.primary, sites.standby
+        source.sql(
+            "SET GLOBAL log_bin_trust_function_creators = ON",
+            f"CREATE FUNCTION {SCHEMA}.chance() RETURNS DOUBLE RETURN RAND()",
+            f"CREATE TABLE {SCHEMA}.files (id INT PRIMARY KEY, content LONGBLOB)",
+            f"INSERT INTO {SCHEMA}.files VALUES (1, REPEAT('x', 3000000))",
+        )
+        wait_for(lambda: "error 1418" in status(standby).failure, "the applier's error")
+        standby.succeeds("set-config", settings=f"log_bin_trust_function_creators=ON;{TRANSACTION_LIMIT}=2000000")
+        wait_for(lambda: TRANSACTION_LIMIT in status(standby).failure, "the large transaction")
+        standby.succeeds("set-config", settings=f"{TRANSACTION_LIMIT}=0")
+        standby.wait_for(source)
+        assert standby.sql(f"SELECT LENGTH(content) FROM {SCHEMA}.files") == [(3_000_000,)]
+
+        platform.kube.patch("secrets", secret, {"data": {"endpoint": base64.b64encode(b"http://127.0.0.1:1").decode()}})
+        planned = standby.fails("promote-standby", "cannot be read")
+        assert "The source's archive is not read" in platform.follow(planned.next[0]).outputs["summary"]
+        standby.approves("promote-standby", **FORCED)
+    assert not sites.try_write(standby)
+    refused = source.fails("create-standby", "is not demoted", from_cluster=standby.name)
+    source.succeeded(platform.follow(refused.next[0]).name)
+    source.follow(standby)
+    source.wait_for(standby)
+    assert source.sql(PROBES) == [(0,)]
+
+
+@pytest.mark.soak
+def test_standby_is_upgraded_and_replaced(platform, new_sites):
+    sites = new_sites(servers=3, version=older_version())
+    source, standby = sites.primary, sites.standby
+    standby.succeeds("upgrade-cluster", version=find().version, backup_max_age=0)
+    standby.succeeds("purge-binlogs", keep=0)
+    standby.wait_for(source)
+    sites.assert_read_only(standby)
+    assert "its data is" in standby.succeeds("check-cluster").outputs["summary"]
+    standby.sql(f"TRUNCATE {SCHEMA}.probes")
+    wait_for(lambda: status(standby).local_writes, "the divergence to be reported")
+    replacement = standby.fails("check-cluster", "has diverged").next[0]
+    standby.succeeded(platform.follow(replacement).name)
+    Site(platform, replacement["parameters"]["cluster"]).wait_for(source)
