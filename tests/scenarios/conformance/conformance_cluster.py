@@ -69,6 +69,7 @@ class Subject:
         self.secrets = [f"{self.name}-{account}" for account in ("root", "privsecrets", "router")]
         self.locks_seen = set()
         self.is_reusable = True
+        self.observer = None
 
     def deploy(self):
         """Deploy a cluster that every runbook can change: it can be upgraded and resized, and has no ClusterSet."""
@@ -97,7 +98,7 @@ class Subject:
         """Return a connection to each server that responds, by pod name. `stack` closes them."""
         connections = {}
         for pod, address in server_addresses(self.kube.servers(self.name)).items():
-            login = root_credentials(self.kube, self.kube.cluster(self.name))
+            login = self.observer or root_credentials(self.kube, self.kube.cluster(self.name))
             with suppress(StepError):
                 connections[pod] = stack.enter_context(session(address, SERVER_PORT, login, timeout=30))
         return connections

@@ -236,19 +236,26 @@ def create_standby(subject, cleanup):
     return Situation(parameters, all_report(new, "SELECT @@read_only", 1), subject=new)
 
 
-def demote_cluster(subject, cleanup):
-    successor = new_standby_id(archived_history(subject, cleanup))
-    reopening = {"cluster": subject.name, "reopen": True, "not_promoted": True, "dry_run": False}
-    cleanup.callback(subject.platform.succeeds, "demote-cluster", **reopening)
-    return Situation({"to": successor}, all_report(subject, "SELECT @@read_only", 1), reverts=False)
-
-
-def promote_standby(subject, cleanup):
-    """The source is a cluster of its own, because it stays demoted."""
+def source_to_demote(subject, cleanup):
+    """Return a cluster of its own, because it stays demoted. Open sessions of root would prevent the demotion."""
     platform, source = subject.platform, Subject(subject.platform, subject.bucket)
     cleanup.callback(source.delete)
     platform.succeeds("deploy-cluster", cluster=source.name, servers=1, routers=0, mycnf=UNSYNCED)
     source.shop = Shop(platform, source.name)
+    source.everywhere("CREATE USER observer IDENTIFIED BY 'observer'")
+    source.everywhere("GRANT SELECT, SHOW VIEW, PROCESS, REPLICATION CLIENT ON *.* TO observer")
+    source.observer = Credentials("observer", "observer")
+    return source
+
+
+def demote_cluster(subject, cleanup):
+    source = source_to_demote(subject, cleanup)
+    successor = new_standby_id(archived_history(source, cleanup))
+    return Situation({"to": successor}, all_report(source, "SELECT @@read_only", 1), reverts=False, subject=source)
+
+
+def promote_standby(subject, cleanup):
+    platform, source = subject.platform, source_to_demote(subject, cleanup)
     creation = create_standby(source, cleanup)
     standby = creation.subject
     successor = platform.succeeds("create-standby", cluster=standby.name, **creation.parameters).outputs["standby-id"]
