@@ -1,7 +1,8 @@
 """The fence, which keeps applications from writing to a cluster.
 
 With the member action disabled, every new primary keeps `super_read_only`, so the fence needs no running pod. But the
-operator then reports NO_QUORUM and rejoins nobody. Tiphys therefore turns that variable off, and leaves `read_only` on.
+operator then reports NO_QUORUM and does not rejoin members. Tiphys therefore turns that variable off, and leaves
+`read_only` on.
 """
 
 import threading

@@ -1,1 +1,1 @@
-"""What the runbooks share that create, follow and promote a standby, and that demote its source."""
+"""Shared code of the runbooks that create, follow and promote a standby, and that demote its source."""

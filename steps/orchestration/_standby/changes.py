@@ -1,4 +1,4 @@
-"""Tells the application's transactions from those that concern only the cluster that committed them."""
+"""Distinguishes the application's transactions from those that concern only the cluster that committed them."""
 
 from collections.abc import Iterator
 from itertools import chain, islice

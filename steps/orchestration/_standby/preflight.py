@@ -1,4 +1,4 @@
-"""What the steps of `demote-cluster` and `promote-standby` have in common."""
+"""Shared code of the steps of `demote-cluster` and `promote-standby`."""
 
 from dataclasses import dataclass
 from typing import Any

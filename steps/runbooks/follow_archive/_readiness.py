@@ -26,7 +26,7 @@ from steps.orchestration._standby.source import Source
 INTERVAL_SECONDS = 300
 
 Risk = tuple[str, str]
-"""What was seen, and what to do about it."""
+"""The observation and its remedy."""
 
 
 class Readiness:

@@ -1,4 +1,4 @@
-"""What a planned and a forced promotion have in common."""
+"""Shared code of planned and forced promotions."""
 
 import time
 from abc import abstractmethod

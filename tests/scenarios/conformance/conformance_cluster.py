@@ -41,6 +41,7 @@ QUERIES = [
     # The operator maintains the variables that identify the members.
     ("settings", "SELECT * FROM performance_schema.persisted_variables WHERE variable_name NOT RLIKE 'seeds|address'"),
     ("primary", "SELECT member_id FROM performance_schema.replication_group_members WHERE member_role = 'PRIMARY'"),
+    ("fence", "SELECT name FROM performance_schema.replication_group_member_actions WHERE NOT enabled"),
 ]
 WRITES = (
     "SELECT object_schema, object_name, count_write FROM performance_schema.table_io_waits_summary_by_table"
