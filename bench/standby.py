@@ -77,6 +77,7 @@ def backlog(sites: TwoSites, native: Site, shop: Shop, transactions: int) -> dic
     standby.follow(source, delay="1h")
     [(file, offset, *_)] = source.sql("SHOW BINARY LOG STATUS")
     native.sql(
+        "SET GLOBAL server_id = 7",  # The operator numbers the servers of every cluster alike.
         f"CHANGE REPLICATION SOURCE TO SOURCE_HOST = '{source.healthy().primary.address}', SOURCE_SSL = 1,"
         f" SOURCE_LOG_FILE = '{file}', SOURCE_LOG_POS = {offset}",
         f"CHANGE REPLICATION FILTER REPLICATE_DO_TABLE = ({TABLE}) FOR CHANNEL ''",
