@@ -11,6 +11,7 @@ from enum import StrEnum
 from steps.backups.binlogs.archive.documents import Document, decode, encode
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.conditional import probe_key
 
 FOLDER = "history/.switches"
 MAX_BYTES = 1 << 20
@@ -60,6 +61,12 @@ class Record:
 
     def store(self, own: Bucket) -> None:
         own.put(self.key, encode(asdict(self)))
+
+
+def require_writable(own: Bucket) -> None:
+    """Raise StepError if a record could not be stored. A switch calls this before the writes stop."""
+    with probe_key(own, f"{FOLDER}/") as key:
+        own.put(key, b"")
 
 
 def record_keys(bucket: Bucket, cluster: str = "") -> list[str]:

@@ -8,7 +8,6 @@ from functools import cached_property, partial
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.s3._time_limits import short_time_limits
 from steps.clients.s3.bucket import Bucket
-from steps.clients.s3.conditional import probe_key
 from steps.cluster._standby.fence import Primary, control_primary, open_primary
 from steps.cluster._standby.role import Phase, Role, change_role, role_of
 from steps.cluster._switching.rules import SwitchRules
@@ -22,7 +21,7 @@ from steps.core.report.text import join_names
 from steps.core.termination import fail_on_sigterm
 from steps.orchestration._standby.opening import FAILOVER_SECONDS, alter_events
 from steps.orchestration._standby.own_archive import patience, run_schedule_now, running_archive, wait_until_archived
-from steps.orchestration._standby.records import FOLDER, Kind, Record, follows, read_records
+from steps.orchestration._standby.records import Kind, Record, follows, read_records, require_writable
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.demote_cluster._options import PROCEDURES, DemoteOptions, DemoteOutputs
 from steps.runbooks.demote_cluster._writers import fence_at_quiet_moment, unbound_writers, wait_for_events
@@ -109,8 +108,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
     def apply(self, found: Role) -> None:
         with short_time_limits():
             if (role := self._role()).is_primary:
-                with probe_key(self._own, f"{FOLDER}/") as key:
-                    self._own.put(key, b"")
+                require_writable(self._own)
                 change_role(self.kube, self.cluster, role, found)
             retry_temporary(self._fence, FAILOVER_SECONDS)
             role = self._role()

@@ -12,7 +12,6 @@ from steps.backups.loading.stranded_servers import release_servers, wait_for_ser
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
-from steps.clients.s3.conditional import probe_key
 from steps.cluster._standby.fence import Primary, admitting_operator, control_primary, open_primary
 from steps.cluster._standby.role import Phase, Role, change_role, role_of
 from steps.cluster._standby.status import new_standby_advice, status_of
@@ -29,7 +28,7 @@ from steps.core.termination import fail_on_sigterm
 from steps.orchestration._standby.local_writes import LocalWrites
 from steps.orchestration._standby.opening import FAILOVER_SECONDS, open_cluster, prove_open
 from steps.orchestration._standby.own_archive import run_schedule_now, running_archive, wait_until_archived
-from steps.orchestration._standby.records import FOLDER, Kind, Record, original
+from steps.orchestration._standby.records import Kind, Record, original, require_writable
 from steps.orchestration._standby.replay import Replay
 from steps.orchestration._standby.source import Goal
 from steps.orchestration.frame.change import Change, Plan
@@ -113,8 +112,7 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
         if NO_ARCHIVE in self.options.accepted:
             return
         try:
-            with probe_key(self._own, f"{FOLDER}/") as key:
-                self._own.put(key, b"")
+            require_writable(self._own)
         except StepError as error:
             raise StepError(
                 f"{error} A forced promotion can do without this bucket: add {NO_ARCHIVE} to accept."
