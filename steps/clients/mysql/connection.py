@@ -50,7 +50,11 @@ _DISK_FULL = frozenset({1021, 1114, 3675})
 
 _EVENTUAL = "SET SESSION group_replication_consistency = 'EVENTUAL'"
 
-_DENIED = frozenset({1044, 1045, 1142, 1227, 1698, 3118})
+_ROUTER_PORTS = (ROUTER_RW_PORT, ROUTER_RO_PORT)
+
+_LOGIN_DENIED = 1045
+_DENIED = frozenset({1044, _LOGIN_DENIED, 1142, 1227, 1698, 3118})
+_DENIED_DURING_SWITCH = "A Router also denies a correct password while a switch of the primary is in progress."
 
 
 def connect(
@@ -90,7 +94,7 @@ def connect(
     timeouts: dict[str, Any] = {}
     if read_timeout is not None:
         timeouts = {"read_timeout": max(1, round(read_timeout)), "write_timeout": max(1, round(read_timeout))}
-    is_router = port in (ROUTER_RW_PORT, ROUTER_RO_PORT)
+    is_router = port in _ROUTER_PORTS
     attempt = partial(
         driver.Connection,
         trust=credentials.trust,
@@ -146,7 +150,10 @@ def session(host: str, port: int, credentials: Credentials, *, what: str = "", *
         connection = connect(host, port, credentials, **options)
         yield connection
     except mysql.connector.Error as error:
-        raise translate_error(error, server, credentials.user) from error
+        translated = translate_error(error, server, credentials.user)
+        if port in _ROUTER_PORTS and error.errno == _LOGIN_DENIED:
+            translated = StepError(f"{translated} {_DENIED_DURING_SWITCH}")
+        raise translated from error
     finally:
         if connection is not None:
             close(connection)

@@ -13,7 +13,7 @@ import mysql.connector
 from mysql.connector import errorcode
 
 from tests.help.application.connection import Connection, execute
-from tests.help.application.history import EndedSession, History, Period
+from tests.help.application.history import ClientError, EndedSession, History, Period
 from tests.help.application.schema import EVENT, MIGRATIONS, SCHEMA, TABLES, USER
 
 WRITE_INTERVAL = 0.2
@@ -51,9 +51,21 @@ class Application:
         hold_seconds: Longest time for which a client keeps a transaction or a lock. The pauses scale with it.
         opening: The only habits during the first `hold_seconds`. They hold their locks for all of that time, so that
             even a short run meets them. By default, the seed chooses one of `OPENINGS`.
+        pool_timeout: Seconds after which a client of the pool gives up a statement, and connects again.
     """
 
-    def __init__(self, read_write, read_only, password, *, seed=0, habits=ALL_HABITS, hold_seconds=12, opening=None):
+    def __init__(
+        self,
+        read_write,
+        read_only,
+        password,
+        *,
+        seed=0,
+        habits=ALL_HABITS,
+        hold_seconds=12,
+        opening=None,
+        pool_timeout=TIMEOUT_SECONDS,
+    ):
         self.history = History()
         self._read_write = read_write
         self._read_only = read_only
@@ -63,13 +75,14 @@ class Application:
         self._hold_seconds = hold_seconds
         self._opening = opening or random.Random(seed).choice(OPENINGS)
         self._opening_ends = 0
+        self._pool_timeout = pool_timeout
         self._ids = itertools.count(1)
         self._stopped = threading.Event()
 
-    def connect(self, address):
+    def connect(self, address, timeout=TIMEOUT_SECONDS):
         host, port = address
         login = {"user": USER, "password": self._password, "database": SCHEMA}
-        timeouts = {"connection_timeout": 5, "read_timeout": TIMEOUT_SECONDS}
+        timeouts = {"connection_timeout": 5, "read_timeout": timeout}
         return closing(Connection(host=host, port=port, autocommit=True, **login, **timeouts))
 
     @contextmanager
@@ -115,18 +128,19 @@ class Application:
         """Repeat one client's action, with a new connection after each error. `item` is its row in `stock`."""
         chance = random.Random(f"{self._seed} {item}")
         addresses = itertools.cycle(self._read_only if habit == Habit.LONG_READ else self._read_write)
+        timeout = self._pool_timeout if habit == "pool" else TIMEOUT_SECONDS
         if habit in self._habits - self._opening:
             self._stopped.wait(self._hold_seconds)
         while not self._stopped.wait(chance.uniform(0, WRITE_INTERVAL)):
             connection_id = None
             try:
-                with self.connect(next(addresses)) as connection:
+                with self.connect(next(addresses), timeout) as connection:
                     connection_id = connection.connection_id
                     while not self._stopped.is_set():
                         action(connection, chance, item)
             except mysql.connector.Error as error:
-                self.history.errors[habit, error.errno] += 1
-                self.history.last_errors[error.errno] = f"{time.strftime('%T', time.gmtime())} UTC: {error}"
+                text = f"{time.strftime('%T', time.gmtime())} UTC: {error}"
+                self.history.errors.append(ClientError(habit, error.errno, time.monotonic(), text))
                 # A Router that terminates TLS reports the ID 0.
                 if connection_id is not None and error.errno in DISCONNECTED:
                     self.history.ended_sessions.append(EndedSession(habit, connection_id, time.monotonic()))

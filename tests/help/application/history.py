@@ -16,6 +16,9 @@ class Period:
     def seconds(self):
         return self.ended - self.began
 
+    def __contains__(self, at):
+        return self.began <= at <= self.ended
+
     def overlap(self, other):
         return max(0, min(self.ended, other.ended) - max(self.began, other.began))
 
@@ -28,6 +31,13 @@ class EndedSession(NamedTuple):
     at: float
 
 
+class ClientError(NamedTuple):
+    habit: str
+    number: int
+    at: float
+    text: str
+
+
 @dataclass
 class History:
     """The record that all clients add to.
@@ -36,16 +46,13 @@ class History:
         acknowledged: The time of the acknowledgement for each ID in the table `ledger`.
         stalls: The periods in which the application's own table lock or DDL statement held or awaited `stock`.
             A stall that is still in progress ends at infinity.
-        errors: The number of errors for each habit and error number.
-        last_errors: The time and the message of the last error with each number.
     """
 
     acknowledged: dict[int, float] = field(default_factory=dict)
     stalls: list[Period] = field(default_factory=list)
     ended_sessions: list[EndedSession] = field(default_factory=list)
-    errors: Counter = field(default_factory=Counter)
+    errors: list[ClientError] = field(default_factory=list)
     of_idle_transactions: set[int] = field(default_factory=set)
-    last_errors: dict[int, str] = field(default_factory=dict)
 
     def is_stalled(self):
         return any(math.isinf(stall.ended) for stall in self.stalls)
@@ -60,6 +67,12 @@ class History:
         times = sorted(at for at in writes if period.began < at < period.ended)
         gaps = [Period(*pair) for pair in pairwise([period.began, *times, period.ended])]
         return [gap for gap in gaps if gap.seconds >= shortest]
+
+    def outages_with(self, number):
+        """Return the outages during which a client got the error with this number."""
+        times = [error.at for error in self.errors if error.number == number]
+        outages = self.outages(Period(0, math.inf), shortest=0)
+        return [outage for outage in outages if any(at in outage for at in times)]
 
     def downtime(self, period):
         """Return the longest time without an acknowledged write, in seconds."""

@@ -17,6 +17,7 @@ from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.shop_writers import connect
 
 _NEVER_EXPECTED = {errorcode.ER_ACCESS_DENIED_ERROR, errorcode.ER_NO_SUCH_TABLE, errorcode.ER_PARSE_ERROR}
+SWITCH_IN_PROGRESS = 4094
 
 
 @contextmanager
@@ -37,11 +38,22 @@ def application_on(platform, cluster, habits=ALL_HABITS, **options):
         assert_no_write_is_lost(application, group)
         if Habit.EVENT in habits:
             assert_event_runs(application, group)
-        # At the start, a secondary may not have the account and the tables yet.
-        errors = {number for habit, number in application.history.errors if habit != Habit.LONG_READ}
-        assert not errors & _NEVER_EXPECTED, f"{application.history.errors}\n{application.history.last_errors}"
+        assert not list(unexpected_errors(application.history))
     finally:
         _administer(platform, cluster, UNINSTALL)
+
+
+def unexpected_errors(history):
+    switches = history.outages_with(SWITCH_IN_PROGRESS)
+    for error in history.errors:
+        # At the start, a secondary may not have the account and the tables yet.
+        if error.habit == Habit.LONG_READ:
+            continue
+        # test_router_login.py shows that a Router denies every login during a switch.
+        if error.number == errorcode.ER_ACCESS_DENIED_ERROR and any(error.at in switch for switch in switches):
+            continue
+        if error.number in _NEVER_EXPECTED:
+            yield error
 
 
 def wait_for_writes(application, count=5):

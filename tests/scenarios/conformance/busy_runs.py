@@ -66,18 +66,19 @@ class BusyRuns:
         self.start = self.platform.submit
 
     @contextmanager
-    def beside_application(self, may_leave=(), may_fail=(), opening=None):
+    def beside_application(self, may_leave=(), may_fail=(), **options):
         """Run the application, and watch the group.
 
         Args:
             may_leave: The pods that are meant to leave the group, each as often as it may do so.
             may_fail: Those of them that may leave with the state ERROR.
+            options: Further arguments for the `Application`.
         """
         membership = Membership(self.subject)
         membership.sample()
         with (
             repeating(membership.sample, 1),
-            application_on(self.platform, self.subject.name, seed=self.seed, opening=opening) as self.application,
+            application_on(self.platform, self.subject.name, seed=self.seed, **options) as self.application,
         ):
             wait_for_writes(self.application, 30)  # Meanwhile, the opening's habits take their locks.
             yield

@@ -6,6 +6,7 @@ import pytest
 
 from steps.cluster.cluster_set import read_cluster_set
 from steps.core.errors import StepError
+from steps.drills.workload.write_clients import ANSWER_SECONDS
 from tests.help.e2e.prerequisites import find_storage_class
 from tests.help.local.apiserver import object_of
 from tests.help.local.platform import own_subnet
@@ -64,9 +65,14 @@ def partition(runs):
 
 
 def quorum_loss(runs):
-    members = busy_cases.all_members
-    drill = {"fault": "quorum-loss", "allow-outage": "true", **QUICK_DRILL}
-    busy_cases.usual("failover-drill", drill, leaving=members, failing=members)(runs)
+    """The pool has the timeout of the drill's clients, because the length of this outage depends on it.
+
+    While the operator forces a quorum, the Routers accept no connections, but a session that has kept waiting can
+    commit a few times a minute.
+    """
+    members = busy_cases.all_members(runs.subject)
+    with runs.beside_application(members, members, pool_timeout=ANSWER_SECONDS):
+        runs.run("failover-drill", {"fault": "quorum-loss", "allow-outage": "true", **QUICK_DRILL})
 
 
 def move_in(runs):

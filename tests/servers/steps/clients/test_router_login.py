@@ -1,0 +1,89 @@
+"""Tests logins through a real Router that terminates TLS and checks accounts, as a bootstrapped one does."""
+
+import os
+import socket
+import subprocess
+from contextlib import closing, contextmanager
+
+import pytest
+
+from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
+from steps.cluster.spec import scratch_tls
+from steps.core.errors import StepError
+from steps.core.threads import start_daemon
+from tests.help.cluster.group_cluster import run
+from tests.help.mysql.group import ROOT
+from tests.help.mysql.sessions import busy_schema
+from tests.help.waiting import eventually
+from tiphys.local.mysql.packages import find
+
+pytestmark = pytest.mark.variation
+
+CONFIGURATION = """\
+[DEFAULT]
+logging_folder=
+{plugins}
+[routing]
+bind_address={address}
+bind_port={port}
+destinations={address}:3306
+routing_strategy=first-available
+client_ssl_mode=PREFERRED
+client_ssl_cert={folder}/tls.crt
+client_ssl_key={folder}/tls.key
+server_ssl_mode=PREFERRED
+router_require_enforce=1
+"""
+
+
+@pytest.fixture
+def router(group, tmp_path):
+    """Yield the address of a Router in front of the primary."""
+    mysql, address = find(), group[0].address
+    for name, text in scratch_tls.issue("router", ["router"]).items():
+        (tmp_path / name).write_text(text)
+    plugins = f"plugin_folder={mysql.router_plugin_dir}" if mysql.router_plugin_dir else ""
+    path = tmp_path / "router.conf"
+    path.write_text(CONFIGURATION.format(plugins=plugins, address=address, port=ROUTER_RW_PORT, folder=tmp_path))
+
+    def listens():
+        with closing(socket.socket()) as client:
+            return client.connect_ex((address, ROUTER_RW_PORT)) == 0
+
+    command = mysql.command("mysqlrouter", "--config", str(path))
+    with subprocess.Popen(command, env=os.environ | mysql.environment) as process:
+        try:
+            eventually(listens)
+            yield address
+        finally:
+            process.kill()
+
+
+@contextmanager
+def pending_switch(group):
+    with busy_schema(group[0], group) as sessions:
+        sessions.hold(group[0], "BEGIN", "UPDATE stock SET n = 1")
+        switch = start_daemon(lambda: run(group[1], "SELECT group_replication_set_as_primary(@@server_uuid, 600)"))
+        try:
+            yield
+        finally:
+            sessions.end()
+            switch.result(120)
+            run(group[0], "SELECT group_replication_set_as_primary(@@server_uuid)")
+
+
+def login_error(address):
+    try:
+        with session(address, ROUTER_RW_PORT, ROOT) as connection:
+            query(connection, "SELECT 1")
+    except StepError as error:
+        return error
+
+
+def test_router_denies_a_correct_password_during_a_switch(router, group):
+    assert not login_error(router)
+    with pending_switch(group):
+        error = eventually(lambda: login_error(router))
+    assert error.__cause__.errno == 1045
+    assert "switch of the primary" in str(error)
+    assert not login_error(router)
