@@ -69,15 +69,24 @@ def deployed(platform):
 
 
 @pytest.fixture
-def subject(platform, options, version, deployed):
-    """Return a healthy cluster of three servers. It is shared for as long as the tests leave it like that."""
-    for each, cluster in list(deployed.items()):
-        if each != version or not cluster.is_as_deployed():
-            deployed.pop(each).delete()
-    if version not in deployed:
-        deployed[version] = DeployedCluster(platform, options, version)
-        deployed[version].deploy()
-    cluster = deployed[version]
+def shared_cluster(platform, options, deployed):
+    """Return a function that gives a cluster of three servers. It is shared while the tests leave it like that."""
+
+    def with_version(version):
+        for each, cluster in list(deployed.items()):
+            if each != version or not cluster.is_as_deployed():
+                deployed.pop(each).delete()
+        if version not in deployed:
+            deployed[version] = DeployedCluster(platform, options, version)
+            deployed[version].deploy()
+        return deployed[version]
+
+    return with_version
+
+
+@pytest.fixture
+def subject(platform, version, shared_cluster):
+    cluster = shared_cluster(version)
     cluster.kube.label("innodbclusters", cluster.name, {JOIN_GUARD: "on"})
     cluster.wait_until_healthy()
     # The bucket is opened for each test, because a drain can replace the pod to which its port is forwarded.

@@ -4,8 +4,10 @@ import pytest
 
 from tests.help.scenarios.platform_run import older_version
 from tests.scenarios.conformance import busy_cases
+from tests.scenarios.conformance.busy_runs import BusyRuns
 from tests.scenarios.conformance.conformance_situations import QUICK_DRILL
 from tests.scenarios.e2e import portable_cases
+from tests.scenarios.e2e.conftest import SEED
 from tiphys.local.mysql.packages import find
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3600)]
@@ -40,14 +42,18 @@ def test_freeze(runs_on_new_cluster, version):
     busy_cases.usual("failover-drill", {"fault": "freeze", **QUICK_DRILL}, leaving=primary, failing=primary)(runs)
 
 
-def test_upgrade_of_mysql(runs_on_new_cluster, options):
+def test_upgrade_of_mysql(shared_cluster, deployed, options):
     versions = options.versions if options.kubeconfig else [older_version(), find().version]
     if len(versions) < 2:
         pytest.skip("an upgrade needs two VERSIONS")
     *_, old, new = versions
-    runs = runs_on_new_cluster(old)
+    runs = BusyRuns(shared_cluster(old), SEED)
+    runs.subject.is_reusable = False
     upgrade = {"version": new, "make-backup": "true", "accept": "series,operator"}
     with runs.beside_application(busy_cases.all_members(runs.subject)):
         done = runs.run("upgrade-cluster", upgrade)
     assert "was not checked" not in runs.platform.logs(done)
     assert {member.version for member in runs.subject.wait_until_healthy().members} == {new}
+    runs.subject.version = new
+    runs.subject.is_reusable = True
+    deployed[new] = deployed.pop(old)

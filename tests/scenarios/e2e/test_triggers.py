@@ -118,6 +118,7 @@ def test_alert_leads_to_an_automatic_repair(runs, platform, subject):
     set_metadata(runs, "annotations", RUNBOOKS, "repair-cluster")
     member = subject.wait_until_healthy().secondaries[0]
     subject.shop.commit(f"CREATE EVENT {subject.shop.schema}.daily ON SCHEDULE EVERY 1 DAY DO DO 1")
+    runs.cleanup.callback(subject.shop.commit, f"DROP EVENT {subject.shop.schema}.daily")
 
     def switch_by_hand():
         with connect(platform, subject.name, member.address) as connection:
