@@ -111,6 +111,10 @@ def source_pod(runs):
 CASES = {
     "failover-drill:partition": partition,
     "failover-drill:quorum-loss": quorum_loss,
+    # The application's DDL waits for locks so often that most game days would be refused.
+    "game-day": busy_cases.usual(
+        "game-day", {"drills": "switchover:max-write-downtime-seconds=300;accept=running-ddl"}
+    ),
     "migrate-in+cut-over": move_in,
     "repair-cluster": repair_cluster,
     "resize-storage": resize_storage,
