@@ -14,8 +14,9 @@ from tests.help.application.schema import USER
 from tests.help.mysql.moving_shop import repeating
 from tests.help.scenarios.busy_cluster import application_on, wait_for_writes
 from tests.help.scenarios.platform_run import wait_for
-from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS
 
+RUN_SECONDS = 2100
+"""Oracle's operator takes several minutes to replace each server."""
 ATTEMPTS = 10
 TOLERANCE_SECONDS = 1
 HANG_SECONDS = 30

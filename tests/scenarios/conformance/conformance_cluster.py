@@ -85,7 +85,11 @@ class Subject:
     def delete(self):
         if self.kube.find_cluster(self.name):
             self.kube.delete("innodbclusters", self.name)
-        wait_for(lambda: not self.kube.servers(self.name) + self.kube.routers(self.name), "the pods to be deleted")
+        wait_for(
+            lambda: not self.kube.servers(self.name) + self.kube.routers(self.name),
+            "the pods to be deleted",
+            RUN_SECONDS,
+        )
         for claim in self.kube.all("persistentvolumeclaims", f"mysql.oracle.com/cluster={self.name}"):
             self.kube.delete("persistentvolumeclaims", name_of(claim))
 
