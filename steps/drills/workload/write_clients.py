@@ -22,10 +22,11 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 import mysql.connector
-from mysql.connector.errorcode import ER_QUERY_TIMEOUT
+from mysql.connector.errorcode import ER_BAD_NULL_ERROR, ER_OPTION_PREVENTS_STATEMENT, ER_QUERY_TIMEOUT
 from mysql.connector.errors import ReadTimeoutError
 
 from steps.clients.mysql.connection import Connection, Credentials, connect, query
+from steps.cluster.join_guard import AS_PRIMARY
 from steps.drills.workload._pace import SLOW_INTERVAL_SECONDS, Period, merged, next_turn
 from steps.drills.workload.attempts import Attempt, Outcome, outcome_of_error
 from steps.drills.workload.clock import Clock
@@ -41,6 +42,13 @@ LAST_CALL_SECONDS = 0.5
 
 # A new primary does not hold queries on the Performance Schema, whatever the consistency level is.
 _IS_RUNNING = "SELECT 1 FROM performance_schema.threads WHERE processlist_id = %s AND processlist_info = %s"
+
+_IS_REMOVED = f"@@global.read_only AND NOT EXISTS (SELECT COUNT(*) {AS_PRIMARY})"
+"""True on a member that has left its group. A write then inserts NULL, so that the server rejects it.
+
+When MySQL Shell removes a member of a ClusterSet, it briefly turns `super_read_only` off, and a Router may still send
+writes there. The clients are administrators, whom `read_only` does not bind, so they would commit errant transactions.
+"""
 
 
 @dataclass(frozen=True)
@@ -162,7 +170,8 @@ class Client(threading.Thread):
 
     def _statement(self, sequence: int) -> str:
         if self.record.kind == "write":
-            return f"INSERT INTO tiphys.ledger VALUES ('{self._run_id}', {self.record.client}, {sequence})"
+            attempt = f"IF({_IS_REMOVED}, NULL, {sequence})"
+            return f"INSERT INTO tiphys.ledger VALUES ('{self._run_id}', {self.record.client}, {attempt})"
         return f"SELECT MAX(attempt) FROM tiphys.ledger WHERE run = '{self._run_id}' AND client = 0"
 
     def _attempt(self, sequence: int) -> None:
@@ -183,6 +192,8 @@ class Client(threading.Thread):
                 self._connection.get_rows()
         except (mysql.connector.Error, OSError) as error:
             code = getattr(error, "errno", None) or -1
+            if code == ER_BAD_NULL_ERROR:
+                code = ER_OPTION_PREVENTS_STATEMENT  # An application gets this error on a removed member.
             from_server = getattr(error, "sqlstate", None) is not None
             outcome = outcome_of_error(code, sent=sent, from_server=from_server)
             if outcome is Outcome.IN_DOUBT:

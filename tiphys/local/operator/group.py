@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Sequence
 from contextlib import suppress
 
@@ -178,6 +179,15 @@ def leave(address: str, admin: Account, seconds: int = LEAVE_SECONDS) -> None:
     """
     with Session(admin.user, admin.password, address=address, read_seconds=seconds) as session:
         session.run("STOP GROUP_REPLICATION")
+
+
+def _finish_removal(address: str, admin: Account) -> None:
+    """Turn `super_read_only` off for a moment, as MySQL Shell does to reset a ClusterSet member's actions."""
+    if follows_9_3(admin):
+        with Session(admin.user, admin.password, address=address) as session:
+            session.run("SET GLOBAL super_read_only=OFF")
+            time.sleep(0.1)
+            session.run("SET GLOBAL super_read_only=ON")
 
 
 def data_bytes(address: str, admin: Account) -> int:

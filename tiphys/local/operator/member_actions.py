@@ -106,6 +106,8 @@ class MemberActions:
         context = self._context
         await context.reporter.record_event(cluster, "Leave", f"Removing {member.name} from the group {reason}")
         await context.in_thread(group.leave, member.address, await context.admin_account(), timeout)
+        if member.deleting is not None:
+            await context.in_thread(group._finish_removal, member.address, await context.admin_account())
 
     async def _set_seeds(self, member: Member, seeds: str) -> None:
         await self._context.in_thread(group.set_seeds, member.address, await self._context.admin_account(), seeds)

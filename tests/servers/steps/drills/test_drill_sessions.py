@@ -4,6 +4,7 @@ import signal
 from contextlib import closing, contextmanager
 
 import pytest
+from mysql.connector.errorcode import ER_OPTION_PREVENTS_STATEMENT
 
 from steps.clients.mysql.connection import query
 from steps.cluster import ledger
@@ -108,3 +109,17 @@ def test_slowed_clients_make_one_attempt_in_each_turn(server):
     record = clients.clients[0].record
     turns = [a.start // SLOW_INTERVAL_SECONDS for a in record.attempts if a.served and a.start > record.slowed[0][0]]
     assert len(turns) - len(set(turns)) <= 1
+
+
+def test_clients_write_past_read_only_on_a_primary_but_not_on_a_removed_member(pair):
+    with closing(pair[0].connect()) as old, writing_to(pair[0]) as clients:
+        query(old, "SET GLOBAL read_only = ON")  # As on a standby.
+        wait_for_attempts(clients, 3, served=True)
+        query(old, "STOP GROUP_REPLICATION")
+        executed = query(old, "SELECT @@gtid_executed")
+        query(old, "SET GLOBAL super_read_only = OFF")  # As MySQL Shell does when it removes a member.
+        attempts = clients.attempts("write")[0]
+        seen = len(attempts)
+        eventually(lambda: len(attempts) > seen + 3)
+        assert query(old, "SELECT @@gtid_executed") == executed
+        assert (attempts[-1].outcome, attempts[-1].code) == (Outcome.REFUSED, ER_OPTION_PREVENTS_STATEMENT)
