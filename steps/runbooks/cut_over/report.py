@@ -20,7 +20,10 @@ from steps.core.submission import submit
 
 @dataclass(frozen=True)
 class CutOverOutputs:
-    write_downtime_seconds: float = parameter("Seconds for which neither side accepted writes.", is_global=True)
+    write_downtime_seconds: float | None = parameter(
+        "Seconds for which neither side accepted writes. Empty if the cut-over failed before it opened the cluster.",
+        is_global=True,
+    )
     address: str = parameter("Host and port for the clients, once the cluster is open.", is_global=True)
     summary: str = parameter("The plan or the result.", is_global=True)
     html: Path | None = artifact("HTML report.", "report.html")

@@ -360,7 +360,7 @@ class _CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
     def outputs(self, summary: str, found: _Found | None) -> CutOverOutputs:
         move = last_move(self.kube.cluster(self.cluster))
         if not (move and move.has_cut_over):
-            return CutOverOutputs(0, "", summary, None)
+            return CutOverOutputs(None if self._failure else 0, "", summary, None)
         details = []
         if found:
             accounts = self._copied_accounts or found.accounts

@@ -397,7 +397,7 @@ spec:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report.html'
         parameters:
           - name: write-downtime-seconds
-            description: Seconds for which neither side accepted writes.
+            description: Seconds for which neither side accepted writes. Empty if the cut-over failed before it opened the cluster.
             globalName: write-downtime-seconds
             valueFrom:
               default: ''

@@ -95,9 +95,10 @@ def test_failures_make_the_source_writable_again(sides, monkeypatch):
         (lambda: (settle(sides.kube, "demo"), sql(sides.source, "SET GLOBAL super_read_only = 1")), "Another run"),
     ]:
         after_first_call(monkeypatch, step, "_raise_counters", action)
-        with pytest.raises(StepError, match=message):
+        with pytest.raises(StepError, match=message) as failed:
             switch()
         assert not can_write(sides.target)
+        assert failed.value.outputs.write_downtime_seconds is None
 
 
 @pytest.mark.variation
