@@ -160,10 +160,13 @@ class Platform:
 
     def run_command(self, command: str) -> Finished:
         """Run a printed `tiphys submit` command, and return the finished run."""
+        return self.ended(self.submit_command(command), 600)
+
+    def submit_command(self, command: str) -> str:
         words = [word for word in shlex.split(command)[1:] if word != "--wait"]
         result = self.tiphys(*words, "-o", "json")
         assert result.returncode == 0, result.stderr
-        return self.ended(json.loads(result.stdout)["metadata"]["name"], 600)
+        return json.loads(result.stdout)["metadata"]["name"]
 
     def deploy_as_9_1(self, name: str, servers: int, routers: int) -> None:
         """Deploy a cluster as operator 9.1 did, with plain account names and without a ClusterSet."""

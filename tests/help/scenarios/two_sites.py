@@ -55,8 +55,9 @@ class Site:
 
     def approves(self, runbook, **parameters):
         """Make a run that must ask for approval."""
-        name = self.platform.submit(runbook, cluster=self.name, **parameters)
+        return self.approve(self.platform.submit(runbook, cluster=self.name, **parameters))
 
+    def approve(self, name):
         def has_stopped():
             run = self.platform.kube.get("workflows", name)
             assert not is_over(run), self.platform.logs(self.platform.ended(name))

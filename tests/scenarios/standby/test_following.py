@@ -2,6 +2,7 @@
 
 import base64
 import json
+import shlex
 import time
 from datetime import UTC, datetime
 
@@ -51,8 +52,13 @@ def test_forced_promotion_loses_exactly_the_writes_after_the_reported_commit(pla
     unconfirmed = standby.fails("promote-standby", "clients-stopped=true", accept="data-loss")
     print(unconfirmed.outputs["summary"])
     assert "last sign of life" in unconfirmed.outputs["summary"]
-    done = standby.approves("promote-standby", **FORCED)
-    assert done.outputs["last-committed"] in unconfirmed.outputs["summary"] and "nightly" in str(done.next)
+    confirmed = platform.submit_command(unconfirmed.next[0]["manual"].splitlines()[-1])
+    done = standby.approve(confirmed)
+    assert done.outputs["last-committed"] in unconfirmed.outputs["summary"]
+    [events] = [each for each in done.next if "nightly" in each["reason"]]
+    # The local platform's containers have no client, so only the command's statement is run.
+    standby.sql(shlex.split(events["manual"].splitlines()[-1])[-1])
+    assert standby.sql("SELECT event_name, status FROM information_schema.events") == [("nightly", "ENABLED")]
     last = datetime.fromisoformat(done.outputs["last-committed"]).timestamp()
     kept = {number for (number,) in standby.sql(PROBES)}
     assert kept == {each.number for each in sites.writes if each.sent <= last} and 0 < len(kept) < len(sites.writes)
@@ -61,6 +67,10 @@ def test_forced_promotion_loses_exactly_the_writes_after_the_reported_commit(pla
     refused = source.fails("create-standby", f"changed {SCHEMA}.probes", from_cluster=standby.name)
     assert [each["runbook"] for each in refused.next] == ["backup", "create-standby"]
     assert not sites.try_write(source)
+    wait_for(lambda: not standby.runs("backup"), "the backup after the promotion")
+    for entry in refused.next:
+        source.succeeded(platform.follow(entry).name)
+    Site(platform, refused.next[-1]["parameters"]["cluster"]).wait_for(standby)
 
 
 @pytest.mark.soak
