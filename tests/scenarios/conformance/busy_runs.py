@@ -25,14 +25,15 @@ WITH_OUTAGE = {"repair-cluster"}
 SHORT_TRANSACTION_SECONDS = 4
 """The `transaction-seconds` of odd seeds. Unlike the default, it is shorter than the application's longest locks."""
 OWN_STATE = "SELECT member_state FROM performance_schema.replication_group_members WHERE member_id = @@server_uuid"
+LAST_MESSAGES = "SELECT data FROM performance_schema.error_log WHERE prio <> 'Note' ORDER BY logged DESC LIMIT 10"
 
 
 class Membership:
-    """Counts how often each server stops being an ONLINE member, and remembers those that had the state ERROR."""
+    """Counts how often each server stops being an ONLINE member, and keeps the log of those that had the state ERROR."""
 
     def __init__(self, subject):
         self.departures = Counter()
-        self.failed = set()
+        self.failed = {}
         self._subject = subject
         self._online = set()
 
@@ -40,17 +41,18 @@ class Membership:
         kube = self._subject.kube
         login = root_credentials(kube, kube.cluster(self._subject.name))
         addresses = server_addresses(kube.servers(self._subject.name))
-        states = {pod: _own_state(address, login) for pod, address in addresses.items() if address}
+        states = {pod: _ask(address, login, OWN_STATE) for pod, address in addresses.items() if address}
         online = {pod for pod, state in states.items() if state == [("ONLINE",)]}
-        self.failed |= {pod for pod in self._online if states.get(pod) == [("ERROR",)]}
+        for pod in (pod for pod in self._online if states.get(pod) == [("ERROR",)]):
+            self.failed[pod] = _ask(addresses[pod], login, LAST_MESSAGES)  # A replaced pod loses its log.
         self.departures.update(self._online - online)
         self._online = online
 
 
-def _own_state(address, login):
+def _ask(address, login, statement):
     try:
         with session(address, SERVER_PORT, login, timeout=30) as connection:
-            return query(connection, OWN_STATE)
+            return query(connection, statement)
     except StepError:
         return None
 
@@ -85,7 +87,7 @@ class BusyRuns:
             yield
             self.subject.wait_until_healthy()
         assert membership.departures <= Counter(may_leave), f"members left the group: {membership.departures}"
-        assert membership.failed <= set(may_fail), f"members had the state ERROR: {membership.failed}"
+        assert membership.failed.keys() <= set(may_fail), f"members had the state ERROR: {membership.failed}"
 
     def run(self, runbook, parameters=None):
         """Run a runbook until it succeeds. It is repeated only after a refusal that names the application."""
