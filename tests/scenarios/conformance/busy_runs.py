@@ -29,7 +29,7 @@ LAST_MESSAGES = "SELECT data FROM performance_schema.error_log WHERE prio <> 'No
 
 
 class Membership:
-    """Counts how often each server stops being an ONLINE member, and keeps the log of those that had the state ERROR."""
+    """Counts how often each server stops being an ONLINE member, and keeps the log of those with the state ERROR."""
 
     def __init__(self, subject):
         self.departures = Counter()
