@@ -11,11 +11,8 @@ from tests.help.e2e.kubernetes_platform import own_namespace
 from tests.help.e2e.options import options_of
 from tests.help.scenarios.local_platform import local_platform
 from tests.scenarios.conformance.busy_runs import BusyRuns
-from tests.scenarios.e2e.deployed_cluster import DeployedCluster
+from tests.scenarios.e2e.deployed_cluster import SEED, DeployedCluster
 from tiphys.clients.s3 import bucket_of
-
-SEED = 2
-"""With an even seed, the runs keep the default of `transaction-seconds`."""
 
 
 def pytest_generate_tests(metafunc):

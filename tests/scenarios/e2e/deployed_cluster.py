@@ -5,6 +5,9 @@ from tests.help.scenarios.platform_run import UNSYNCED
 from tests.help.scenarios.shop_writers import Shop
 from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS, Subject
 
+SEED = 2
+"""With an even seed, the runs keep the default of `transaction-seconds`."""
+
 
 class DeployedCluster(Subject):
     def __init__(self, platform, options, version):

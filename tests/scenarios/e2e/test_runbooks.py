@@ -7,7 +7,7 @@ from tests.scenarios.conformance import busy_cases
 from tests.scenarios.conformance.busy_runs import BusyRuns
 from tests.scenarios.conformance.conformance_situations import QUICK_DRILL
 from tests.scenarios.e2e import portable_cases
-from tests.scenarios.e2e.conftest import SEED
+from tests.scenarios.e2e.deployed_cluster import SEED
 from tiphys.local.mysql.packages import find
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3600)]
