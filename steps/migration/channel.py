@@ -24,6 +24,7 @@ from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
+from steps.cluster._stop_replica import stop_replica
 from steps.cluster.client import Kube
 from steps.cluster.locks.cluster_lock import now
 from steps.cluster.migration.record import Move, update
@@ -154,13 +155,13 @@ class Channel:
 
     @contextmanager
     def applier_stopped(self) -> Iterator[None]:
-        stop = f"STOP REPLICA SQL_THREAD {FOR_CHANNEL}"
+        applier = f"SQL_THREAD {FOR_CHANNEL}"
         with exclusive(self.connection):
             try:
-                query(self.connection, stop)
+                stop_replica(self.connection, applier)
                 yield
             finally:
-                query(self.connection, stop)
+                stop_replica(self.connection, applier)
                 self.start_applier()
 
     def status(self) -> Status:

@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from steps.clients.mysql.connection import Connection, query
+from steps.cluster._stop_replica import stop_replica
 from steps.cluster.restores.state import SCHEMA
 
 LOCK = "tiphys.recovery"
@@ -70,5 +71,5 @@ def remove_channel(connection: Connection, name: str = CHANNEL) -> None:
     MySQL Shell refuses to add a server to a cluster if the server has an unknown channel.
     """
     if has_channel(connection, name):
-        query(connection, f"STOP REPLICA FOR CHANNEL '{name}'")
+        stop_replica(connection, f"FOR CHANNEL '{name}'")
         query(connection, f"RESET REPLICA ALL FOR CHANNEL '{name}'")

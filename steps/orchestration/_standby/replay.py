@@ -17,6 +17,7 @@ from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster._standby.fence import Primary
+from steps.cluster.join_guard import BACKUP_LOCK_SQL
 from steps.cluster.restores.recovery import remove_channel
 from steps.core.errors import StepError, Temporary
 from steps.core.polling import now
@@ -53,8 +54,7 @@ class Replay:
             raise Temporary(f"{self._primary.member.pod} is no longer the primary.")
         position = self.position()
         if position.contains(goal.gtids):
-            if now() - self._busy_at > IDLE_SECONDS:
-                self.close()
+            self._close_if_idle()
             return True
         self._busy_at = now()
         feed = self._feed or self._open(position, goal)
@@ -66,6 +66,12 @@ class Replay:
     def close(self) -> None:
         self._feed = None
         self._channel.close()
+
+    def _close_if_idle(self) -> None:
+        """The channel stays during a backup, which would otherwise have to give up its protection from DDL."""
+        is_idle = self._feed is not None and now() - self._busy_at > IDLE_SECONDS
+        if is_idle and not query(self._primary.connection, BACKUP_LOCK_SQL):
+            self.close()
 
     def _open(self, position: GtidSet, goal: Goal) -> "_Feed":
         connection = self._primary.connection

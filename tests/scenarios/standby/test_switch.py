@@ -6,6 +6,7 @@ from functools import partial
 import pytest
 
 from steps.clients.mysql.connection import query
+from steps.cluster.join_guard import BACKUP_LOCK_SQL
 from tests.help import PROJECT
 from tests.help.application.connection import execute
 from tests.help.application.schema import SCHEMA, USER
@@ -77,6 +78,23 @@ def test_demotion_is_refused_reverted_and_revoked(new_sites):
     standby.succeeds("promote-standby", dry_run=False)
     source.fails("demote-cluster", "has recorded its promotion", reopen=True, not_promoted=True, dry_run=False)
     assert standby.sql(f"TABLE {SCHEMA}.probes") == source.sql(f"TABLE {SCHEMA}.probes")
+
+
+@pytest.mark.soak
+def test_promotion_does_not_wait_for_a_backup_of_the_standby(platform, new_sites):
+    sites = new_sites(
+        f"CREATE TABLE {SCHEMA}.large (id INT AUTO_INCREMENT PRIMARY KEY, filler MEDIUMTEXT)",
+        *[f"INSERT INTO {SCHEMA}.large VALUES (NULL, REPEAT('x', 1000000))"] * 60,
+    )
+    standby = sites.standby
+    promotion = standby.start_promotion()
+    backup = platform.submit("backup", cluster=standby.name, rate_limit=1)
+    wait_for(lambda: any(standby.step_pods(backup)) and standby.sql(BACKUP_LOCK_SQL), "the backup's lock")
+    sites.demote()
+    print(standby.succeeded(promotion).outputs["summary"])
+    assert not sites.try_write(standby)
+    logs = platform.logs(standby.succeeded(backup))
+    assert "ddl-unblocked" in logs, logs
 
 
 @pytest.mark.soak
