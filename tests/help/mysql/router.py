@@ -26,14 +26,14 @@ def router(address: str, servers: list[str]) -> Iterator[None]:
     """Listen on the Router's read-write port at `address`, and forward to `servers`."""
     process = subprocess.Popen([sys.executable, "-m", __name__, address, *servers], cwd=PROJECT)
     try:
-        eventually(lambda: _listens(address))
+        eventually(lambda: listens(address))
         yield
     finally:
         process.kill()
         process.wait(60)
 
 
-def _listens(address: str) -> bool:
+def listens(address: str) -> bool:
     with suppress(OSError), socket.create_connection((address, ROUTER_RW_PORT), 1):
         return True
     return False

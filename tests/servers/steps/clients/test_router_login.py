@@ -1,9 +1,8 @@
 """Tests logins through a real Router that terminates TLS and checks accounts, as a bootstrapped one does."""
 
 import os
-import socket
 import subprocess
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 
 import pytest
 
@@ -13,6 +12,7 @@ from steps.core.errors import StepError
 from steps.core.threads import start_daemon
 from tests.help.cluster.group_cluster import run
 from tests.help.mysql.group import ROOT
+from tests.help.mysql.router import listens
 from tests.help.mysql.sessions import busy_schema
 from tests.help.waiting import eventually
 from tiphys.local.mysql.packages import find
@@ -45,15 +45,10 @@ def router(group, tmp_path):
     plugins = f"plugin_folder={mysql.router_plugin_dir}" if mysql.router_plugin_dir else ""
     path = tmp_path / "router.conf"
     path.write_text(CONFIGURATION.format(plugins=plugins, address=address, port=ROUTER_RW_PORT, folder=tmp_path))
-
-    def listens():
-        with closing(socket.socket()) as client:
-            return client.connect_ex((address, ROUTER_RW_PORT)) == 0
-
     command = mysql.command("mysqlrouter", "--config", str(path))
     with subprocess.Popen(command, env=os.environ | mysql.environment) as process:
         try:
-            eventually(listens)
+            eventually(lambda: listens(address))
             yield address
         finally:
             process.kill()
