@@ -54,7 +54,7 @@ test: setup ## The quick tier of the tests (TESTS=PATH runs both tiers of a fold
 	@$(RUN) $(if $(TESTS),$(addprefix --path ,$(TESTS)),--quick --minutes 9) -- $(ARGS)
 
 test-all: setup ## Both tiers, and then make test-older
-	@$(RUN) --older also $(if $(TESTS),$(addprefix --path ,$(TESTS)),--minutes 55) -- $(ARGS)
+	@$(RUN) --older also $(if $(TESTS),$(addprefix --path ,$(TESTS)),--minutes 90) -- $(ARGS)
 
 test-older: setup ## The tests of both tiers that are marked both_versions, on MySQL 8.4
 	@$(RUN) --older only $(addprefix --path ,$(TESTS)) -- $(ARGS)

@@ -16,7 +16,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 180  # A release runs make test-all here.
     # Debian, because the tests take MySQL from Debian's packages. --init reaps the servers that drills kill.
     container:
       image: python:3.11-bookworm
