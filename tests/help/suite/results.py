@@ -29,7 +29,8 @@ class SelectionCount:
 
     def pytest_deselected(self, items):
         markers = [{marker.name for marker in item.iter_markers()} for item in items]
-        _write(self.path, outcome="left", count=sum("variation" in each and "soak" not in each for each in markers))
+        in_test_all = [each for each in markers if each.isdisjoint({"soak", "kubernetes"})]
+        _write(self.path, outcome="left", count=sum("variation" in each for each in in_test_all))
 
     def pytest_collection_finish(self, session):
         _write(self.path, outcome="selected", count=len(session.items))
