@@ -10,7 +10,7 @@ from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT
 from steps.cluster._standby.fence import Primary, control_primary, open_primary
 from steps.cluster._standby.role import Phase, Role, change_role, role_of
 from steps.cluster.client import Kube
-from steps.cluster.events.status import ENABLED, Event, _read_events, set_status
+from steps.cluster.events.status import ENABLED, Event, _read_events, read_group_events, set_status
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.login import router_login
 from steps.cluster.repair.lockout import REFUSALS, try_write
@@ -38,13 +38,29 @@ def open_cluster(kube: Kube, cluster: str) -> None:
                 return
             primary.lift_fence()
             role = change_role(kube, cluster, role, replace(role, opened_at=role.opened_at or time.time()))
-            recorded = [each for each in _read_events(primary.connection) if [each.schema, each.name] in role.events]
-            if stopped := [each for each in recorded if each.status != ENABLED]:
-                alter_events(primary, stopped, "ENABLE")
-                log("events-enabled", events=list(map(str, stopped)), primary=primary.member.pod)
+            _enable_recorded(primary, role, _read_events(primary.connection))
             change_role(kube, cluster, role, replace(role, phase=Phase.PRIMARY))
 
     retry_temporary(attempt, FAILOVER_SECONDS)
+
+
+def resume_opened_events(kube: Kube, cluster: str) -> None:
+    """Enable the events of `open_cluster` again, if a failover has stopped them since."""
+
+    def attempt() -> None:
+        with open_primary(kube, cluster) as primary:
+            found = read_group_events(primary.topology, primary.credentials)
+            unfinished = [each for each in found.unknown if not each.was_due]  # A one-time event may have run.
+            _enable_recorded(primary, role_of(kube.cluster(cluster)), [*found.stopped, *unfinished])
+
+    retry_temporary(attempt, FAILOVER_SECONDS)
+
+
+def _enable_recorded(primary: Primary, role: Role, events: Collection[Event]) -> None:
+    recorded = [each for each in events if [each.schema, each.name] in role.events]
+    if stopped := [each for each in recorded if each.status != ENABLED]:
+        alter_events(primary, stopped, "ENABLE")
+        log("events-enabled", events=list(map(str, stopped)), primary=primary.member.pod)
 
 
 def prove_open(kube: Kube, cluster: str) -> None:

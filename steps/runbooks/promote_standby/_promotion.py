@@ -26,7 +26,7 @@ from steps.core.report.text import counted, sentence
 from steps.core.submission import submit
 from steps.core.termination import fail_on_sigterm
 from steps.orchestration._standby.local_writes import LocalWrites
-from steps.orchestration._standby.opening import FAILOVER_SECONDS, open_cluster, prove_open
+from steps.orchestration._standby.opening import FAILOVER_SECONDS, open_cluster, prove_open, resume_opened_events
 from steps.orchestration._standby.own_archive import run_schedule_now, running_archive, wait_until_archived
 from steps.orchestration._standby.records import Kind, Record, original, require_writable
 from steps.orchestration._standby.replay import Replay
@@ -184,6 +184,7 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
             offer(submit(BACKUP, f"The backup was not started: {error}", cluster=self.cluster))
         # A primary that has crashed during the replay keeps its channel, and no follower is left to remove that.
         wait_for_servers(self.kube, self.cluster, self.credentials, FAILOVER_SECONDS)
+        resume_opened_events(self.kube, self.cluster)
 
     def outputs(self, summary: str, found: Found | None) -> PromoteOutputs:
         role = role_of(self.kube.cluster(self.cluster))

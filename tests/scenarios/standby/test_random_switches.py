@@ -7,6 +7,7 @@ import time
 import pytest
 
 from steps.cluster._standby.role import Phase, role_of
+from steps.cluster.locks import cluster_lock
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.two_sites import RUN_SECONDS
@@ -26,19 +27,29 @@ def crash_primary(site):
 
 
 def inject_faults(chance, source, standby):
+    """Return whether the standby's primary was killed after its promotion had ended."""
+    is_late = False
+
+    def crash_standby():
+        nonlocal is_late
+        crash_primary(standby)
+        cluster = standby.platform.kube.cluster(standby.name)
+        is_late = role_of(cluster).is_primary and not cluster_lock.read_annotation(cluster)
+
     faults = {
         "the demotion": lambda: source.kill_steps("demote-cluster"),
         "the promotion": lambda: standby.kill_steps("promote-standby"),
         "the follower": lambda: standby.kill_steps("follow-archive"),
         "the archiver": lambda: source.kill_steps("archive-binlogs"),
         "the source's primary": lambda: crash_primary(source),
-        "the standby's primary": lambda: crash_primary(standby),
+        "the standby's primary": crash_standby,
     }
     wait_for(lambda: phase_of(source) != Phase.PRIMARY or not source.runs("demote-cluster"), "the demotion to start")
     for name in chance.sample(sorted(faults), 3):
         time.sleep(chance.uniform(0, 12))
         print(f"Killing {name} while the sites are {phase_of(source)} and {phase_of(standby)}.")
         faults[name]()
+    return is_late
 
 
 def phase_of(site):
@@ -70,10 +81,12 @@ def test_at_most_one_site_takes_writes_and_none_is_lost(platform, new_sites, see
             promotion = standby.start_promotion()
             request = {"to": standby.standby_id, **IMPATIENT}
             demotion = platform.submit("demote-cluster", cluster=source.name, dry_run=False, **request)
-            inject_faults(chance, source, standby)
+            has_later_failover = inject_faults(chance, source, standby)
             finish(source, demotion, "demote-cluster", **request)
             finish(standby, promotion, "promote-standby")
             source.healthy()
             standby.healthy()
+            if has_later_failover:  # As on any cluster, a failover outside a run stops the events until a repair.
+                print(platform.run("repair-cluster", cluster=standby.name, dry_run=False).outputs["summary"])
             sites.exchange_roles()
     print(f"Seed {seed}: {len(sites.application.history.acknowledged)} writes, with pauses of {sites.pauses()} s")

@@ -10,9 +10,10 @@ from steps.cluster.join_guard import BACKUP_LOCK_SQL
 from tests.help import PROJECT
 from tests.help.application.connection import execute
 from tests.help.application.schema import SCHEMA, USER
-from tests.help.scenarios.platform_run import wait_for
+from tests.help.scenarios.platform_run import kill_server, wait_for
 from tests.help.scenarios.shop_writers import connect
 from tests.help.scenarios.two_sites import Site
+from tests.help.waiting import eventually
 
 pytestmark = [pytest.mark.variation, pytest.mark.timeout(1800)]
 
@@ -95,6 +96,22 @@ def test_promotion_does_not_wait_for_a_backup_of_the_standby(platform, new_sites
     assert not sites.try_write(standby)
     logs = platform.logs(standby.succeeded(backup))
     assert "ddl-unblocked" in logs, logs
+
+
+@pytest.mark.soak
+def test_events_survive_a_failover_at_the_end_of_a_promotion(platform, new_sites):
+    sites = new_sites(NIGHTLY, servers=3)
+    standby = sites.standby
+    first = standby.healthy().primary
+    sites.demote()
+    with connect(platform, standby.name, first.address) as connection:
+        [(pid_file,)] = query(connection, "SELECT @@pid_file")
+        promotion = platform.submit("promote-standby", cluster=standby.name, dry_run=False)
+        eventually(lambda: query(connection, EVENTS), "the event to be enabled", 300, interval=0.01)
+        kill_server(pid_file)
+    standby.succeeded(promotion)
+    assert standby.healthy().primary.id != first.id
+    assert standby.sql(EVENTS) == [("nightly",)]
 
 
 @pytest.mark.soak
