@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from steps.clients.mysql.connection import query
-from steps.cluster.join_guard import BACKUP_LOCK_SQL
+from steps.cluster.join_guard import BACKUP_LOCK_SQL, OTHER_EVENTS
 from tests.help import PROJECT
 from tests.help.application.connection import execute
 from tests.help.application.schema import SCHEMA, USER
@@ -17,7 +17,7 @@ from tests.help.waiting import eventually
 
 pytestmark = [pytest.mark.variation, pytest.mark.timeout(1800)]
 
-EVENTS = "SELECT event_name FROM information_schema.events WHERE status = 'ENABLED' ORDER BY 1"
+EVENTS = f"SELECT event_name FROM information_schema.events WHERE status = 'ENABLED' AND {OTHER_EVENTS} ORDER BY 1"
 NIGHTLY = f"CREATE EVENT {SCHEMA}.nightly ON SCHEDULE EVERY 1 DAY DO DO 1"
 
 
