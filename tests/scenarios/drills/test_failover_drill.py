@@ -6,6 +6,10 @@ import json
 import os
 import signal
 from collections.abc import Iterator
+from contextlib import closing, suppress
+from functools import partial
+from http import HTTPStatus
+from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
@@ -41,6 +45,14 @@ def cluster(platform: Platform, demo: str) -> Iterator[str]:
     assert ledgers(platform, demo) == [], "the drill left its ledger behind"
 
 
+def serves_a_visit(address: str) -> bool:
+    with suppress(OSError), closing(HTTPConnection(address, 8080, timeout=60)) as connection:
+        connection.request("GET", "/")
+        with connection.getresponse() as response:
+            return response.status == HTTPStatus.OK
+    return False
+
+
 @pytest.fixture
 def application(platform: Platform, cluster: str) -> Iterator[str]:
     """Deploy the example application and return its URL."""
@@ -59,6 +71,9 @@ def application(platform: Platform, cluster: str) -> Iterator[str]:
         wait_for(
             lambda: kube.get("deployments", "webapp")["status"].get("readyReplicas") == 2, "the application to be ready"
         )
+        # The readiness probe does not use the database, and the drill refuses an application that is still logging in.
+        for pod in kube.all("pods", labels="app.kubernetes.io/name=webapp"):
+            wait_for(partial(serves_a_visit, pod["status"]["podIP"]), "the application to serve a visit")
         yield "http://webapp/"
     finally:
         for manifest in objects:

@@ -31,6 +31,7 @@ SESSIONS = 4
 TURN_SECONDS = 1
 CONNECT_SECONDS = 2
 ANSWER_SECONDS = 3
+_WARM_RETRY_SECONDS = 1
 TABLE = (
     "CREATE TABLE IF NOT EXISTS visits (id BIGINT UNSIGNED AUTO_INCREMENT PRIMARY KEY,"
     " at TIMESTAMP(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3))"
@@ -77,6 +78,13 @@ class Visits:
         with suppress(mysql.connector.Error, OSError):
             await asyncio.get_running_loop().run_in_executor(self._threads, self._sessions)
 
+    async def _warm_until_open(self) -> None:
+        """The account may not exist yet. The first requests would then have to wait for all logins of the pool."""
+        await self.warm()
+        while self._pool is None:
+            await asyncio.sleep(_WARM_RETRY_SECONDS)
+            await self.warm()
+
     def _sessions(self) -> MySQLConnectionPool:
         with self._lock:
             if self._pool is None:
@@ -114,7 +122,7 @@ def application(visits: Visits) -> web.Application:
         return web.Response(text="ok\n")
 
     async def lifespan(_: web.Application) -> AsyncIterator[None]:
-        warming = asyncio.create_task(visits.warm())
+        warming = asyncio.create_task(visits._warm_until_open())
         yield
         warming.cancel()
         visits.close()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -12,9 +13,11 @@ import mysql.connector
 import pytest
 from aiohttp.test_utils import TestServer
 
+from steps.clients.mysql.connection import query
 from tests.help.backups.server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from tests.help.local.platform import free_ports
 from tests.help.mysql.group import ROOT, Server
+from tests.help.waiting import eventually_async
 from tiphys.local.containers import webapp
 from tiphys.local.kubelet.environment import names_services, resolve, service_variables
 from tiphys.local.kubelet.images import launch
@@ -51,6 +54,24 @@ async def test_a_visit_is_written_and_read_back(database: dict[str, str]) -> Non
     first, second, health = await get_pages(database, "/", "/", "/healthz")
     assert (first[0], second[0], health) == (200, 200, (200, "ok\n"))
     assert "Visit" in first[1] and first[1] != second[1]
+
+
+@pytest.mark.variation
+async def test_pool_is_opened_without_a_request_if_the_account_comes_later(server, database, monkeypatch):
+    settings = {**database, "DB_USER": "late"}
+    visits, has_tried = webapp.Visits(settings), asyncio.Event()
+
+    async def warm():
+        await webapp.Visits.warm(visits)
+        has_tried.set()
+
+    monkeypatch.setattr(visits, "warm", warm)
+    sessions = "SELECT id FROM performance_schema.processlist WHERE user = 'late'"
+    async with TestServer(webapp.application(visits)):
+        await has_tried.wait()
+        webapp.make_database({**settings, "ADMIN_USER": ROOT.user, "ADMIN_PASSWORD": ROOT.password})
+        with closing(server.connect()) as root:
+            await eventually_async(lambda: len(query(root, sessions)) == webapp.SESSIONS, "the pool's sessions")
 
 
 async def test_application_user_has_only_the_privileges_it_needs(database: dict[str, str]) -> None:
