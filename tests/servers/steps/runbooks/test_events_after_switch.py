@@ -1,6 +1,7 @@
 """Tests that the application's scheduled events keep running when the primary of a real group changes."""
 
 import shlex
+from dataclasses import replace
 
 import pytest
 
@@ -10,7 +11,8 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
 from steps.clients.mysql.connection import session
 from steps.cluster.events.handover import enable_events, recorded_events
-from steps.cluster.topology import read_topology
+from steps.cluster.events.status import read_group_events
+from steps.cluster.topology import majority_topology, read_topology
 from steps.core.advice import Risk
 from steps.core.errors import StepError, Temporary
 from steps.orchestration.diagnosis.diagnose import diagnose_cluster
@@ -90,6 +92,17 @@ def test_other_failover_is_found_backed_up_as_intended_and_repaired(group, kube,
     assert "enable the scheduled events s.tické" in repaired.summary
     assert_ticks(group[2])
     assert sql(group[2], STATUS) == RUNNING and not event_findings(kube)
+
+
+def test_restarted_primary_does_not_count_as_running_its_events(kube):
+    """For about five seconds after a crash, the others still report the primary as ONLINE, even if it has restarted."""
+    topology = read_topology(kube, "demo", credentials=ROOT)
+    assert list(map(str, read_group_events(topology, ROOT).running)) == ["s.tické"]
+    outside_group = replace(topology.views["demo-0"], members=(), writable=False)
+    restarted = majority_topology("demo", 3, {**topology.views, "demo-0": outside_group}, {})
+    assert restarted.primary == topology.primary
+    with pytest.raises(Temporary, match="demo-0 has left the group"):
+        read_group_events(restarted, ROOT)
 
 
 def forget_status(server):
