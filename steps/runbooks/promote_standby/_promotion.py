@@ -12,6 +12,7 @@ from steps.backups.loading.stranded_servers import release_servers, wait_for_ser
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
+from steps.cluster._backup_lock import backup_lock_holders
 from steps.cluster._standby.fence import Primary, admitting_operator, control_primary, open_primary
 from steps.cluster._standby.role import Phase, Role, change_role, role_of
 from steps.cluster._standby.status import new_standby_advice, status_of
@@ -85,7 +86,8 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
         with open_primary(self.kube, self.cluster) as primary, closing(self._local_writes(primary, role)) as local:
             if reason := self._divergence_refusal(local.describe()):
                 return Plan(refusals=[reason], advice=[new_standby_advice(self.resource)])
-            return self.plan_replay(primary, role)
+            plan = self.plan_replay(primary, role)
+            return replace(plan, warnings=[*plan.warnings, *_backup_lock_warnings(primary)])
 
     def _local_writes(self, primary: Primary, role: Role) -> LocalWrites:
         return LocalWrites(primary, GtidSet.parse(role.base) | GtidSet.parse(status_of(self.resource).checked))
@@ -196,3 +198,13 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
         seconds = round(role.opened_at - role.fenced_at, 3)
         result = f"It has every transaction of {role.source}, and no site took writes for {seconds:.1f} s."
         return PromoteOutputs(f"{self.cluster} takes the writes. {result}", seconds, role.last_commit)
+
+
+def _backup_lock_warnings(primary: Primary) -> list[str]:
+    """A backup of Tiphys releases its lock for the promotion, but another program does not."""
+    return [
+        f"Connection {number} on {primary.member.pod} holds LOCK INSTANCE FOR BACKUP, which delays the promotion "
+        "while no site takes writes. Stop that backup first, or wait for it."
+        for number, run in backup_lock_holders(primary.connection)
+        if not run
+    ]

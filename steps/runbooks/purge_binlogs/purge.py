@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from steps.backups.purging.plan import LogFile
 from steps.backups.purging.survey import Server
 from steps.backups.purging.volume import Listing, LogVolume
-from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, Connection, kill_session, query
+from steps.clients.mysql.connection import Connection, kill_session, query
+from steps.cluster._backup_lock import backup_lock_holders
 from steps.core.documents import lookup
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
@@ -22,12 +23,6 @@ PURGE writes two small files before it deletes anything. If it cannot, it waits 
 INDEX_BYTES = 128 << 10
 """Free space without which PURGE is never started."""
 PURGE_SECONDS = 20
-_BACKUP_LOCK_SQL = f"""
-SELECT processlist_id, (SELECT attr_value FROM performance_schema.session_connect_attrs a
-  WHERE a.processlist_id = t.processlist_id AND attr_name = '{WORKFLOW_ATTRIBUTE}')
-FROM performance_schema.metadata_locks JOIN performance_schema.threads t ON thread_id = owner_thread_id
-WHERE object_type = 'BACKUP LOCK' AND lock_type = 'SHARED' AND lock_status = 'GRANTED'
-"""
 
 
 @dataclass
@@ -117,7 +112,7 @@ class Purge:
 
     def _clear_backup_lock(self, connection: Connection) -> str:
         """End the sessions that hold the backup lock if all of them must yield. Otherwise return their owners."""
-        holders = query(connection, _BACKUP_LOCK_SQL)
+        holders = backup_lock_holders(connection)
         if not all(run and (self.is_full or self._is_comparison(run)) for _, run in holders):
             return " and ".join(f"run {run}" if run else f"connection {number}" for number, run in holders)
         for number, run in holders:
@@ -125,7 +120,7 @@ class Purge:
             log("warning-given", message=f"The snapshot of run {run} on {self.server.pod} was ended for the purge.")
         # Continue in any case, because a session that waits behind a blocked write ends only once there is space.
         for _ in poll(2, interval=0.02):
-            if not query(connection, _BACKUP_LOCK_SQL):
+            if not backup_lock_holders(connection):
                 break
         return ""
 
