@@ -45,15 +45,20 @@ def open_cluster(kube: Kube, cluster: str) -> None:
 
 
 def resume_opened_events(kube: Kube, cluster: str) -> None:
-    """Enable the events of `open_cluster` again, if a failover has stopped them since."""
+    """Enable the events of `open_cluster` again, if a failover has stopped them since.
+
+    `keeping_events` cannot do this. It records an event only once it is enabled, and the primary can fail earlier.
+    """
+    role = role_of(kube.cluster(cluster))
 
     def attempt() -> None:
         with open_primary(kube, cluster) as primary:
             found = read_group_events(primary.topology, primary.credentials)
             unfinished = [each for each in found.unknown if not each.was_due]  # A one-time event may have run.
-            _enable_recorded(primary, role_of(kube.cluster(cluster)), [*found.stopped, *unfinished])
+            _enable_recorded(primary, role, [*found.stopped, *unfinished])
 
-    retry_temporary(attempt, FAILOVER_SECONDS)
+    if role.events:
+        retry_temporary(attempt, FAILOVER_SECONDS)
 
 
 def _enable_recorded(primary: Primary, role: Role, events: Collection[Event]) -> None:

@@ -8,7 +8,7 @@ from steps.cluster._standby.role import Phase, Role, role_of
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.submission import submit
-from steps.orchestration._standby.opening import open_cluster, prove_open, reopen
+from steps.orchestration._standby.opening import open_cluster, prove_open, reopen, resume_opened_events
 from steps.orchestration._standby.preflight import with_claim
 from steps.orchestration._standby.records import Kind, Record, read_records
 from steps.orchestration.frame.change import Change, Plan
@@ -57,6 +57,9 @@ class Reopening(Change[DemoteOptions, DemoteOutputs, Role]):
 
     def verify(self, found: Role) -> None:
         prove_open(self.kube, self.cluster)
+
+    def conclude(self, found: Role) -> None:
+        resume_opened_events(self.kube, self.cluster)
 
     def outputs(self, summary: str, found: Role | None) -> DemoteOutputs:
         return DemoteOutputs(summary or (f"{self.cluster} accepts writes again." if self.verified else ""))

@@ -7,6 +7,9 @@ import pytest
 
 from steps.clients.mysql.connection import query
 from steps.cluster.join_guard import BACKUP_LOCK_SQL, OTHER_EVENTS
+from steps.cluster.restores.recovery import has_channel
+from steps.core.polling import poll
+from steps.orchestration._standby.replay import IDLE_SECONDS
 from tests.help import PROJECT
 from tests.help.application.connection import execute
 from tests.help.application.schema import SCHEMA, USER
@@ -19,12 +22,19 @@ pytestmark = [pytest.mark.variation, pytest.mark.timeout(1800)]
 
 EVENTS = f"SELECT event_name FROM information_schema.events WHERE status = 'ENABLED' AND {OTHER_EVENTS} ORDER BY 1"
 NIGHTLY = f"CREATE EVENT {SCHEMA}.nightly ON SCHEDULE EVERY 1 DAY DO DO 1"
+WAITS_FOR_BACKUP = (
+    "SELECT 1 FROM performance_schema.metadata_locks WHERE object_type = 'BACKUP LOCK' AND lock_status = 'PENDING'"
+)
 
 
 def test_switch_there_and_back(new_sites):
     sites = new_sites(NIGHTLY)
     sites.primary.sql(f"CREATE EVENT {SCHEMA}.retired ON SCHEDULE EVERY 1 DAY DISABLE DO DO 1")
     sites.standby.fails("load-sample-data", "works only on a cluster that takes writes")
+    with connect(sites.standby.platform, sites.standby.name) as backup:
+        query(backup, "LOCK INSTANCE FOR BACKUP")
+        planned = sites.standby.succeeds("promote-standby")
+        assert f"Connection {backup.connection_id} on" in planned.outputs["summary"]
     used_id = sites.standby.standby_id
     with sites.running(seed=2, hold_seconds=3):
         for _ in range(2):
@@ -99,19 +109,44 @@ def test_promotion_does_not_wait_for_a_backup_of_the_standby(platform, new_sites
 
 
 @pytest.mark.soak
-def test_events_survive_a_failover_at_the_end_of_a_promotion(platform, new_sites):
-    sites = new_sites(NIGHTLY, servers=3)
+def test_idle_follower_keeps_its_channel_during_a_backup(platform, new_sites):
+    sites = new_sites()
     standby = sites.standby
-    first = standby.healthy().primary
-    sites.demote()
-    with connect(platform, standby.name, first.address) as connection:
+    sites.primary.succeeds("scale-cluster", routers=0, allow_outage=True)  # A Router writes every few seconds.
+    standby.wait_for(sites.primary)
+    with connect(platform, standby.name) as backup:
+        query(backup, "LOCK INSTANCE FOR BACKUP")
+        for _ in poll(IDLE_SECONDS + 20, interval=0.5):
+            assert has_channel(backup) and not query(backup, WAITS_FOR_BACKUP)
+        query(backup, "UNLOCK INSTANCE")
+        wait_for(lambda: not has_channel(backup), "the removal of the idle channel")
+
+
+def crash_primary_once_open(site, runbook, **parameters):
+    """Kill the primary as soon as the runbook has enabled the event, and check that its successor runs the event."""
+    first = site.healthy().primary
+    with connect(site.platform, site.name, first.address) as connection:
         [(pid_file,)] = query(connection, "SELECT @@pid_file")
-        promotion = platform.submit("promote-standby", cluster=standby.name, dry_run=False)
+        run = site.platform.submit(runbook, cluster=site.name, dry_run=False, **parameters)
         eventually(lambda: query(connection, EVENTS), "the event to be enabled", 300, interval=0.01)
         kill_server(pid_file)
-    standby.succeeded(promotion)
-    assert standby.healthy().primary.id != first.id
-    assert standby.sql(EVENTS) == [("nightly",)]
+    site.succeeded(run)
+    assert site.healthy().primary.id != first.id
+    assert site.sql(EVENTS) == [("nightly",)]
+
+
+@pytest.mark.soak
+def test_events_survive_a_failover_at_the_end_of_a_promotion(new_sites):
+    sites = new_sites(NIGHTLY, servers=3)
+    sites.demote()
+    crash_primary_once_open(sites.standby, "promote-standby")
+
+
+@pytest.mark.soak
+def test_events_survive_a_failover_at_the_end_of_a_reopening(new_sites):
+    sites = new_sites(NIGHTLY, source_servers=3)
+    sites.demote()
+    crash_primary_once_open(sites.primary, "demote-cluster", reopen=True, not_promoted=True)
 
 
 @pytest.mark.soak
