@@ -8,6 +8,7 @@ import pytest
 
 from steps.cluster._standby.role import Phase, role_of
 from steps.cluster.locks import cluster_lock
+from tests.help.application.schema import SCHEMA
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.two_sites import RUN_SECONDS
@@ -21,20 +22,24 @@ IMPATIENT = {"transaction_seconds": 2, "accept": "running-ddl"}
 
 
 def crash_primary(site):
+    """Return the killed member, or None if the group was already incomplete."""
     group = topology(site.platform, site.name)
-    if group.is_whole:
-        site.crash(group.primary)
+    if not group.is_whole:
+        return None
+    site.crash(group.primary)
+    return group.primary
 
 
 def inject_faults(chance, source, standby):
-    """Return whether the standby's primary was killed after its promotion had ended."""
-    is_late = False
+    """Return the standby's primary if it was killed after its promotion had ended."""
+    killed_late = None
 
     def crash_standby():
-        nonlocal is_late
-        crash_primary(standby)
+        nonlocal killed_late
+        killed = crash_primary(standby)
         cluster = standby.platform.kube.cluster(standby.name)
-        is_late = role_of(cluster).is_primary and not cluster_lock.read_annotation(cluster)
+        if role_of(cluster).is_primary and not cluster_lock.read_annotation(cluster):
+            killed_late = killed
 
     faults = {
         "the demotion": lambda: source.kill_steps("demote-cluster"),
@@ -49,7 +54,7 @@ def inject_faults(chance, source, standby):
         time.sleep(chance.uniform(0, 12))
         print(f"Killing {name} while the sites are {phase_of(source)} and {phase_of(standby)}.")
         faults[name]()
-    return is_late
+    return killed_late
 
 
 def phase_of(site):
@@ -81,12 +86,15 @@ def test_at_most_one_site_takes_writes_and_none_is_lost(platform, new_sites, see
             promotion = standby.start_promotion()
             request = {"to": standby.standby_id, **IMPATIENT}
             demotion = platform.submit("demote-cluster", cluster=source.name, dry_run=False, **request)
-            has_later_failover = inject_faults(chance, source, standby)
+            killed_late = inject_faults(chance, source, standby)
             finish(source, demotion, "demote-cluster", **request)
             finish(standby, promotion, "promote-standby")
             source.healthy()
-            standby.healthy()
-            if has_later_failover:  # As on any cluster, a failover outside a run stops the events until a repair.
-                print(platform.run("repair-cluster", cluster=standby.name, dry_run=False).outputs["summary"])
+            primary = standby.healthy().primary
+            if killed_late and killed_late.id != primary.id:
+                # As on any cluster, a failover outside a run stops the events until a repair.
+                repaired = standby.succeeds("repair-cluster", dry_run=False)
+                print(repaired.outputs["summary"])
+                assert f"{SCHEMA}.tick" in platform.logs(repaired)
             sites.exchange_roles()
     print(f"Seed {seed}: {len(sites.application.history.acknowledged)} writes, with pauses of {sites.pauses()} s")
