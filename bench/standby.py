@@ -1,7 +1,8 @@
 """Measures a standby's lag, its replay beside a native replica, and a switch beside a restore.
 
-Usage: ``python bench/standby.py [--rows 700000] [--seconds 60] [--backlog 50000]``. Prints one JSON line. It starts its
-own local platform. Each cluster has one server, and the native replica is the primary of such a cluster too.
+Usage: ``python bench/standby.py [--rows 700000] [--files-mb 0] [--seconds 60] [--backlog 50000]``. Prints one JSON
+line. It starts its own local platform. Each cluster has one server, and the native replica is the primary of such a
+cluster too.
 """
 
 import json
@@ -29,6 +30,17 @@ CLIENTS = 4
 PATIENCE = 3600
 TABLE = f"{SCHEMA}.beats"
 LAST_ID = f"SELECT MAX(id) FROM {TABLE}"
+
+
+def add_files(site: Site, megabytes: int) -> None:
+    """Add large rows, which load several times faster than the same amount of sample data."""
+    site.sql(f"CREATE TABLE {SCHEMA}.files (id INT AUTO_INCREMENT PRIMARY KEY, content VARBINARY(3000))")
+    insert_megabyte = (
+        f"INSERT INTO {SCHEMA}.files WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 300)"
+        " SELECT NULL, REPEAT(RANDOM_BYTES(1000), 3) FROM n"
+    )
+    for _ in range(megabytes):
+        site.sql(insert_megabyte)
 
 
 def write(site: Site, transactions: int, rate: float = float("inf")) -> float:
@@ -98,15 +110,17 @@ def follower_mebibytes(site: Site) -> int:
 
 @click.command()
 @click.option("--rows", default=700_000, help="Rows of sample data.")
+@click.option("--files-mb", default=0, help="Megabytes of large rows in addition.")
 @click.option("--seconds", default=60, help="Duration of the steady load.")
 @click.option("--backlog", "transactions", default=50_000, help="Transactions in the backlog.")
-def main(rows: int, seconds: int, transactions: int) -> None:
+def main(rows: int, files_mb: int, seconds: int, transactions: int) -> None:
     with local_platform() as platform:
         source, standby, native = (Site(platform, name, mycnf="") for name in ("source", "standby", "native"))
         source.succeeds("deploy-cluster", servers=1, routers=1, join_guard="off")
         platform.succeeds("load-sample-data", PATIENCE, cluster=source.name, rows=rows)
         sites, shop = TwoSites(source, standby), Shop(platform, source.name)
         source.sql(f"CREATE TABLE {TABLE} (id INT AUTO_INCREMENT PRIMARY KEY, at DOUBLE, filler TEXT)")
+        add_files(source, files_mb)
         source.succeeds("backup")
         shop.archive("on")
         [(size,)] = source.sql(
