@@ -10,6 +10,7 @@ import mysql.connector
 
 from steps.clients.mysql.connection import query
 from steps.core.threads import start_daemon
+from tests.help.application.connection import Connection
 from tests.help.waiting import eventually
 
 PASSWORD = "Only-for-tests-1"
@@ -24,7 +25,7 @@ class Sessions:
     def hold(self, server, *statements, user="app", **options):
         """Run statements in the schema `busy`, and return the connection, which stays open."""
         login = {"user": user, "password": PASSWORD, "database": "busy"}
-        connection = mysql.connector.connect(host=server.address, autocommit=True, use_pure=True, **login, **options)
+        connection = Connection(host=server.address, autocommit=True, **login, **options)
         self._open.append((server, connection))
         for statement in statements:
             query(connection, statement)

@@ -9,9 +9,17 @@ from tests.help import PROJECT
 TESTS = PROJECT / "tests"
 
 
+def statements(node: ast.AST) -> Iterator[ast.AST]:
+    """Like `ast.walk`, but without the expressions, which are most of the nodes and cannot contain an import."""
+    yield node
+    for child in ast.iter_child_nodes(node):
+        if not isinstance(child, ast.expr):
+            yield from statements(child)
+
+
 def imported_modules(path: Path) -> Iterator[str]:
     """Yield each part of the names of the modules that a file imports."""
-    for node in ast.walk(ast.parse(path.read_text())):
+    for node in statements(ast.parse(path.read_text())):
         if isinstance(node, ast.Import):
             for alias in node.names:
                 yield from alias.name.split(".")

@@ -101,6 +101,7 @@ def test_the_kustomization_lists_every_file() -> None:
     assert listed == {str(path.relative_to(base)) for path in base.rglob("*.yaml")} - {"kustomization.yaml"}
 
 
+@pytest.mark.variation
 def test_check_reports_changed_missing_and_stale_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     base = tmp_path / "base"
     base.mkdir()
@@ -128,6 +129,7 @@ def test_check_reports_changed_missing_and_stale_files(tmp_path: Path, monkeypat
     assert not stale.exists() and tool.invoke(render, ["--check", "--out", str(tmp_path)]).exit_code == 0
 
 
+@pytest.mark.variation
 def test_rendering_fails_on_an_unsupported_field(tmp_path: Path) -> None:
     base = tmp_path / "base"
     base.mkdir()

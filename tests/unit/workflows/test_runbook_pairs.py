@@ -108,6 +108,8 @@ def test_declaration_matches_its_template(name: str) -> None:
         assert not (requests and each.get("timeout", "87600h") != "87600h") or each["name"] == "topology-undo"
 
 
+# Each case runs every runbook as the second one.
+@pytest.mark.quick_cases("backup", "check-cluster", "repair-cluster", "restore", "scale-cluster")
 @pytest.mark.parametrize("first", LISTED)
 def test_manifests_behave_as_the_declarations_predict(first: str) -> None:
     world = new_world()

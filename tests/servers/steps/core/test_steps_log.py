@@ -41,8 +41,8 @@ def test_concurrent_log_lines_do_not_interleave() -> None:
 def logged_events(modules: Iterable[Path]) -> set[str]:
     """Return the first argument of every `log()` call: its value if it is a literal, otherwise its source code."""
     found = set()
-    for path in modules:
-        for call in ast.walk(ast.parse(path.read_text())):
+    for source in (text for path in modules if "log(" in (text := path.read_text())):
+        for call in ast.walk(ast.parse(source)):
             if isinstance(call, ast.Call) and isinstance(call.func, ast.Name) and call.func.id == "log":
                 event = call.args[0]
                 either = [event.body, event.orelse] if isinstance(event, ast.IfExp) else [event]

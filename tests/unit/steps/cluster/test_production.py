@@ -1,6 +1,7 @@
 """One function decides whether a cluster is production, for every spelling."""
 
 import ast
+import re
 
 import pytest
 
@@ -71,7 +72,7 @@ def test_no_other_code_compares_with_production() -> None:
         str(file.relative_to(PROJECT))
         for package in ("steps", "workflows", "sensors", "eventsources", "tiphys")
         for file in (PROJECT / package).rglob("*.py")
-        if "prod" in (text := file.read_text())
+        if re.search(r"""["']prod(uction)?["']""", text := file.read_text())
         for node in ast.walk(ast.parse(text))
         if isinstance(node, ast.Compare | ast.MatchValue)
         and any(isinstance(each, ast.Constant) and each.value in ("production", "prod") for each in ast.walk(node))

@@ -16,9 +16,9 @@ OPERATOR = re.compile(
 
 
 def operator_strings(source):
-    tree = ast.parse(source)
-    docstrings = {node.value for node in ast.walk(tree) if isinstance(node, ast.Expr)}
-    literals = [node for node in ast.walk(tree) if isinstance(node, ast.Constant) and node not in docstrings]
+    nodes = list(ast.walk(ast.parse(source)))
+    docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
+    literals = [node for node in nodes if isinstance(node, ast.Constant) and node not in docstrings]
     return [node.value for node in literals if isinstance(node.value, str) and OPERATOR.search(node.value)]
 
 

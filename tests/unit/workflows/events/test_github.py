@@ -47,6 +47,7 @@ def outcome(sensor: dict[str, Any], source: str, name: str, event: dict[str, Any
         return refusal.reason
 
 
+@pytest.mark.quick_cases("backup", "restore")
 @pytest.mark.parametrize("runbook", [*triggerable(), DRILL], ids=lambda runbook: runbook.name)
 def test_client_payload_is_handled_like_a_webhook_body(runbook: Runbook) -> None:
     webhook, by_github = (in_namespace(item) for item in (runbooks.sensor([runbook]), github.sensor([runbook], OURS)))

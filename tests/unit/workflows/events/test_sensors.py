@@ -98,7 +98,7 @@ def test_a_bad_key_is_refused(runbook: Runbook, key: str) -> None:
 
 
 @EACH
-@pytest.mark.parametrize("key", [None, "k"])
+@pytest.mark.parametrize("key", [None, pytest.param("k", marks=pytest.mark.variation)])
 def test_bad_bodies_are_refused(runbook: Runbook, key: str | None) -> None:
     good = good_body(runbook, everything=True)
     assert started(runbook, good, key)

@@ -299,6 +299,7 @@ def test_table_is_reported_if_the_source_renames_another_table_of_its_name(sourc
     assert "table app.users" in reported
 
 
+@pytest.mark.quick_cases("MINIMAL")
 @pytest.mark.parametrize("image", ["FULL", "MINIMAL"])
 def test_cascade_from_a_parent_that_a_skipped_update_assigned_loses_no_row_silently(source, copy, image):
     before = [
