@@ -13,6 +13,7 @@ from pathlib import Path
 from types import FrameType
 from typing import Any
 
+import botocore.hooks
 import botocore.session
 import hypothesis
 import pytest
@@ -44,6 +45,8 @@ hypothesis.settings.register_profile(
 
 # Cache botocore's loader. Otherwise, each of hundreds of S3 clients would parse megabytes of service descriptions.
 botocore.session.create_loader = functools.cache(botocore.session.create_loader)
+# Each new client would also compare hundreds of event names with the former names of other AWS services.
+botocore.hooks.EVENT_ALIASES = {}
 
 # Collect garbage less often. At the default threshold of 700, collection takes a tenth of the test time.
 gc.set_threshold(50_000)

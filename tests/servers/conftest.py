@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from steps.clients.mysql.driver import tls_context
 from tests.help.backups.recovery import archive_bucket, archive_client, copy, second_server, source, standalone
 from tests.help.mysql.group import MEMBER, THREE, Server, as_new, group_as_new, mysql_group
+from tests.help.mysql.tls_resumption import resume_tls_sessions
 from tests.help.server_fixtures import (
     api,
     bucket,
@@ -60,9 +60,7 @@ LONGEST = (
 
 
 def pytest_configure() -> None:
-    # MySQL prefers the P-384 curve, which nearly doubles the CPU time of each of about 20,000 TLS handshakes.
-    # Steps that run in their own process, as in the scenarios, still offer all curves.
-    tls_context().set_ecdh_curve("prime256v1")
+    resume_tls_sessions()
 
 
 def group_of(path: Path, fixtures: set[str]) -> str:

@@ -13,6 +13,7 @@ import pytest
 import yaml
 
 from tests.help import PROJECT
+from tests.help.workflows.rendered_templates import built
 from tiphys.cli import cli
 from tiphys.documentation import runbooks_page, settings_page
 from tiphys.install import upstream
@@ -212,8 +213,7 @@ def test_examples_pass_valid_parameters_to_their_runbook(page: Path) -> None:
             continue
         if (page.name, words[1]) == ("python-api.md", "freeze-schema"):
             continue  # This example runbook is defined only in python-api.md, so it has no manifest.
-        manifest = (PROJECT / "manifests" / "base" / "workflows" / f"{words[1]}.yaml").read_text()
-        arguments = yaml.load(manifest, yaml.CSafeLoader)["spec"].get("arguments", {})
+        arguments = built(words[1])["spec"].get("arguments", {})
         known = {parameter["name"]: parameter for parameter in arguments.get("parameters", [])}
         given = dict(words[index + 1].split("=", 1) for index, word in enumerate(words) if word == "-p")
         given |= {"cluster": words[words.index("-c") + 1]} if "-c" in words else {}

@@ -18,12 +18,11 @@ from steps.core.errors import Refused
 from steps.core.runbook import declarations
 from steps.core.timestamps import format_time
 from steps.drills.approval import drill_approval
-from tests.help import PROJECT
 from tests.help.local.engine_simulation import End, Play, World
+from tests.help.workflows.rendered_templates import built
 from tiphys.merge_patch import merge
 from workflows.building.protection import needs_approval
 
-MANIFESTS = PROJECT / "manifests/base/workflows"
 SLOTS = {f"tiphys/ConfigMap/tiphys-settings/max-concurrent-{kind}": 4 for kind in ("runs", "dry-runs")}
 NEW_GATES = [name for name, each in declarations().items() if needs_approval(each) and not each.approval]
 OWN_GATES = [name for name, each in declarations().items() if each.approval]
@@ -87,7 +86,8 @@ class Cluster:
         return End(10 if "--approve=NO" in arguments else 0, results)
 
     def submit(self, name: str, entrypoint: str | None = None, **values: str) -> Play:
-        world = World((MANIFESTS / f"{name}.yaml").read_text(), limits=SLOTS)
+        world = World(limits=SLOTS)
+        world.manifests = [built(name)]
         world.now = datetime.now(UTC)
         declared = world.manifests[0]["spec"]["arguments"]["parameters"]
         values = {each["name"]: "shop" for each in declared if "value" not in each} | values
