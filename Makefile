@@ -50,22 +50,22 @@ soak-programs: programs
 mysql: setup
 	@python -m tiphys.local.mysql.packages
 
-test: setup ## The quick tier of the tests (TESTS=PATH runs both tiers of a folder or file, MYSQL=8.4 selects that server)
-	@$(RUN) $(if $(TESTS),$(addprefix --path ,$(TESTS)),--quick --minutes 9) -- $(ARGS)
+test: setup ## The quick tier of the tests (TESTS=PATH runs all tiers of a folder or file, MYSQL=8.4 selects that server)
+	@$(RUN) $(if $(TESTS),$(addprefix --path ,$(TESTS)),--tier quick --minutes 9) -- $(ARGS)
 
-test-all: setup ## Both tiers, and then make test-older
+test-all: setup ## All tiers, and then make test-older
 	@$(RUN) --older also $(if $(TESTS),$(addprefix --path ,$(TESTS)),--minutes 90) -- $(ARGS)
 
-test-older: setup ## The tests of both tiers that are marked both_versions, on MySQL 8.4
+test-older: setup ## The tests of all tiers that are marked both_versions, on MySQL 8.4
 	@$(RUN) --older only $(addprefix --path ,$(TESTS)) -- $(ARGS)
 
 unit: setup ## Tests that use no processes or sockets
 	@$(RUN) --path tests/unit -- $(ARGS)
 
-servers: setup ## Both tiers of the tests with real MySQL, S3 and parts of the platform
+servers: setup ## All tiers of the tests with real MySQL, S3 and parts of the platform
 	@$(RUN) --path tests/servers -- $(ARGS)
 
-scenarios: setup ## Both tiers of the tests that run complete runbooks on the local platform
+scenarios: setup ## All tiers of the tests that run complete runbooks on the local platform
 	@$(RUN) --path tests/scenarios -- $(ARGS)
 
 soak: soak-programs ## Long and randomized tests
@@ -132,9 +132,9 @@ bench: setup ## Run each benchmark that starts its own servers, at a small size
 	python bench/clusters.py --rounds 1 --no-baseline
 
 # The tests get SIGTERM first, so that fixtures can stop their processes.
-ci: lint docs ## Run the linters, make docs, the manifest check, make test and its part for MySQL 8.4, as CI does
+ci: lint docs ## Run the linters, make docs, the manifest check, make test with the slow tests, and their part for MySQL 8.4
 	@tiphys render --check
-	@timeout --foreground --verbose --kill-after=3m 60m env $(RUN) --quick --older also --minutes 15
+	@timeout --foreground --verbose --kill-after=3m 60m env $(RUN) --tier ci --older also --minutes 15 -- $(ARGS)
 
 clean: ## Remove the Python environment and its caches
 	@rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .import_linter_cache build dist *.egg-info

@@ -22,7 +22,7 @@ def _write(path, **fields):
 
 
 class SelectionCount:
-    """Counts the selected tests, and the variations that are left to `make test-all`."""
+    """Counts the selected tests, and those that are left to `make test-all`."""
 
     def __init__(self, path):
         self.path = path
@@ -30,7 +30,8 @@ class SelectionCount:
     def pytest_deselected(self, items):
         markers = [{marker.name for marker in item.iter_markers()} for item in items]
         in_test_all = [each for each in markers if each.isdisjoint({"soak", "kubernetes"})]
-        _write(self.path, outcome="left", count=sum("variation" in each for each in in_test_all))
+        left = [each for each in in_test_all if each & {"slow", "variation"}]
+        _write(self.path, outcome="left", count=len(left))
 
     def pytest_collection_finish(self, session):
         _write(self.path, outcome="selected", count=len(session.items))

@@ -18,6 +18,12 @@ from tests.help.suite import machine
 from tests.help.suite.results import MISSING_FEATURE
 
 UNIT, SCENARIOS, SERVERS = SUITES = ("unit", "scenarios", "servers")
+TIERS = {
+    "quick": "not soak and not variation and not slow",
+    "ci": "not soak and not variation",
+    "all": "not soak",
+}
+"""The marker expression that selects the tests of each tier."""
 PROGRESS_SECONDS = 30
 MOST_SKIPS = 20
 """The number of tests that a complete run may skip, for example because the machine has no IPv6."""
@@ -186,15 +192,15 @@ def paths_by_suite(paths):
 
 
 @click.command()
-@click.option("--quick", is_flag=True, help="Leave out the variations.")
+@click.option("--tier", type=click.Choice(list(TIERS)), default="all")
 @click.option("--older", type=click.Choice(["also", "only"]), help="Run the tests marked both_versions on MySQL 8.4.")
 @click.option("--minutes", type=int, help="The usual duration on two cores.")
 @click.option("--path", "paths", multiple=True, default=["tests"])
 @click.argument("pytest_options", nargs=-1)
-def main(quick, older, minutes, paths, pytest_options):
+def main(tier, older, minutes, paths, pytest_options):
     """Run the tests, except those marked soak."""
     started = time.monotonic()
-    marks = "not soak and not variation" if quick else "not soak"
+    marks = TIERS[tier]
     with tempfile.TemporaryDirectory(prefix="tiphys-tests-") as folder:
         schedule = Schedule(Path(folder), paths_by_suite(paths), pytest_options)
         if minutes:

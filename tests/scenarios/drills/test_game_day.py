@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+import pytest
+
 from steps.cluster.topology import read_topology
 from tests.help.scenarios.platform_run import Platform
 from tests.help.scenarios.run_steps import step_phases
@@ -12,6 +14,7 @@ from tests.help.scenarios.run_steps import step_phases
 QUICK = "steady-seconds=1;settle-seconds=1;max-write-downtime-seconds=120"
 
 
+@pytest.mark.slow
 def test_game_day_runs_drills_in_order_and_writes_a_combined_report(
     platform: Platform, demo: str, tmp_path: Path
 ) -> None:

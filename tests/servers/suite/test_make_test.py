@@ -24,8 +24,10 @@ def test_it(monkeypatch):
 """
 TIERS = """
 import os, pathlib, pytest
-@pytest.mark.quick_cases("a")
-@pytest.mark.parametrize("case", ["a", "b", pytest.param("c", marks=pytest.mark.soak)])
+@pytest.mark.quick_cases("a", "s")
+@pytest.mark.parametrize(
+    "case", ["a", "b", pytest.param("c", marks=pytest.mark.soak), pytest.param("s", marks=pytest.mark.slow)]
+)
 def test_it(case):
     with open("ran", "a") as file:
         print(case + os.environ.get("TIPHYS_MYSQL", ""), file=file)
@@ -42,7 +44,9 @@ class Project:
         self.bin = folder / ".venv" / "bin"
         self.bin.mkdir(parents=True)
         shutil.copy(PROJECT / "Makefile", folder)
-        (folder / "pytest.ini").write_text("[pytest]\nmarkers =\n variation\n quick_cases\n soak\n both_versions")
+        (folder / "pytest.ini").write_text(
+            "[pytest]\nmarkers =\n variation\n quick_cases\n slow\n soak\n both_versions"
+        )
         for suite in ("unit", "servers", "scenarios"):
             (folder / "tests" / suite).mkdir(parents=True)
             self.write_test(suite, PASSES)
@@ -53,7 +57,7 @@ class Project:
         for name in set(needed_programs.PROGRAMS) - {"versitygw"}:
             self.add_program(name, "")
         # PATH has only these programs, so that a versitygw on this machine is not found.
-        for name in ("make", "nice", "mkdir", "cp"):
+        for name in ("make", "nice", "mkdir", "cp", "env", "timeout"):
             (self.bin / name).symlink_to(shutil.which(name))
 
     def write_test(self, suite, text):
@@ -128,22 +132,24 @@ def test_skips_of_all_suites_are_limited_except_for_a_missing_mysql_feature(proj
     ("command", "cases", "passed"),
     [
         ("test", "a", 3),
-        ("test TESTS=tests/servers/test_undo.py", "a b", 2),
-        ("test-all", "a b a8.4 b8.4", 6),
-        ("test-older", "a8.4 b8.4", 2),
+        ("test TESTS=tests/servers/test_undo.py", "a b s", 3),
+        ("ci --assume-old lint --assume-old docs", "a s a8.4 s8.4", 6),
+        ("test-all", "a b s a8.4 b8.4 s8.4", 8),
+        ("test-older", "a8.4 b8.4 s8.4", 3),
     ],
 )
 def test_target_runs_its_tiers_and_versions(project, command, cases, passed):
+    project.add_program("tiphys", "")
     project.add_program("versitygw", "")
     (project.folder / "tests/servers/test_servers.py").unlink()
     (project.folder / "tests/servers/test_undo.py").write_text(TIERS)
     code, lines = project.make(*command.split())
     assert code == 0 and lines[-1].startswith(f"{passed} passed"), lines
     assert (project.folder / "ran").read_text().split() == cases.split()
-    assert lines[-1].endswith("; 1 are left to make test-all") == (command == "test")
+    assert lines[-1].endswith("; 2 are left to make test-all") == (command == "test")
 
 
 def test_misspelled_quick_case_is_an_error(project):
-    project.write_test("unit", TIERS.replace('quick_cases("a")', 'quick_cases("A")'))
+    project.write_test("unit", TIERS.replace('quick_cases("a"', 'quick_cases("A"'))
     code, lines = project.make("unit")
     assert code != 0 and "quick_cases of test_it has {'A'}" in "".join(lines)

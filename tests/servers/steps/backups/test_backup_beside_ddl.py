@@ -175,6 +175,7 @@ def backup(monkeypatch, bucket):
     ],
     ids=lambda value: value[0] if isinstance(value, list) else value,
 )
+@pytest.mark.slow
 def test_backup_beside_ddl_restores_to_its_gtid_set(shop, backup, second_server, statements, attempts):
     before = gtids(PRIMARY), contents(PRIMARY)
     with backup.running():

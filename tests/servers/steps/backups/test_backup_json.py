@@ -66,6 +66,7 @@ def problems(server, source, manifest):
 
 
 @pytest.mark.parametrize("seeds", [range(16), pytest.param(range(200), marks=pytest.mark.soak)], ids=["16", "200"])
+@pytest.mark.slow
 def test_random_documents_keep_their_types_and_text(server, bucket, seeds):
     sql(server, *schema_statements(seeds))
     before = {seed: describe(server, f"docs.t{seed}") for seed in seeds}
@@ -77,6 +78,7 @@ def test_random_documents_keep_their_types_and_text(server, bucket, seeds):
     assert problems(server, source, manifest) == []
 
 
+@pytest.mark.slow
 def test_outlines_give_the_released_types_files(server, bucket, monkeypatch):
     seeds = range(16)
     sql(server, *schema_statements(seeds))

@@ -49,6 +49,7 @@ def environment(monkeypatch, bucket):
         monkeypatch.setenv(name, value)
 
 
+@pytest.mark.slow
 def test_short_history(bucket, tmp_path, monkeypatch):
     with clone_server(tmp_path / "source", SOURCE) as server:
         history = History(1, bucket, server, monkeypatch)

@@ -222,6 +222,7 @@ def with_moved_tables(original, bucket):
     return backup, expected
 
 
+@pytest.mark.slow
 def test_tables_that_moved_to_new_schemas_during_the_backup_are_restored(with_moved_tables, tmp_path):
     backup, expected = with_moved_tables
     assert {"page-copy.ddl.zst", "redo-copy.ddl.zst"} <= backup.manifest.files.keys()

@@ -166,6 +166,7 @@ def test_member_that_lacks_rows_and_misses_the_cleanups_rejoins(kube, group):
     assert sql(group[2], "SHOW SCHEMAS LIKE 'tiphys'") == []
 
 
+@pytest.mark.slow
 def test_reused_gtid_is_critical_and_is_avoided_by_backups(kube, group, bucket, monkeypatch):
     with stopped(group, 2):
         gtid = next_gtid(group[0])

@@ -242,6 +242,7 @@ def test_sigterm_aborts_the_drill_and_stops_the_fault(fake_kube: FakeKube) -> No
     assert_aborted(found, primary, "SIGTERM")
 
 
+@pytest.mark.slow
 def test_fault_that_cannot_be_stopped_makes_the_drill_invalid(fake_kube: FakeKube) -> None:
     def break_all() -> None:
         fake_kube.gone = True

@@ -103,6 +103,7 @@ def test_paged_listing_returns_all_pods_of_the_node(kube: Kube) -> None:
     assert len(paged) == 5
 
 
+@pytest.mark.slow
 def test_drain_waits_for_the_budget_and_records_eviction_times(kube: Kube) -> None:
     """The budget allows one of three pods to be unavailable, so each eviction waits for the previous replacement."""
     kube.create("statefulsets", stateful("shy", 3))

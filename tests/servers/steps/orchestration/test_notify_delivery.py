@@ -73,6 +73,7 @@ def test_destination_that_was_down_gets_its_messages_in_order_after_the_runs_are
     assert receiver.titles("/corrected") == receiver.titles("/up") and stored(kube).queue == []
 
 
+@pytest.mark.slow
 def test_concurrent_hooks_and_sweep_send_each_message_once(kube, receiver, monkeypatch):
     kube.create("secrets", secret(receiver.url("/a")))
     monkeypatch.setenv(STATUS_VARIABLE, "Failed")

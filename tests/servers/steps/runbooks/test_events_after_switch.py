@@ -76,6 +76,7 @@ def test_switch_enables_exactly_the_enabled_events_with_their_attributes(group, 
     assert not recorded_events(kube.cluster("demo")) and not event_findings(kube)
 
 
+@pytest.mark.slow
 def test_other_failover_is_found_backed_up_as_intended_and_repaired(group, kube, bucket):
     fail_over(group[1])
     switch("demo-2")

@@ -45,6 +45,7 @@ EXTERNAL = sorted(Path(folder).glob("*.sql")) if (folder := os.environ.get("TIPH
 @pytest.mark.quick_cases("expressions", "definers and calls")
 @pytest.mark.both_versions
 @pytest.mark.parametrize("name", [*PLAIN, *SCRIPTS])
+@pytest.mark.slow
 def test_input_gives_the_result_of_mysql(compare, name):
     result = compare((PLAIN | SCRIPTS)[name])
     assert (bool(result.found.script), result.notes) == (name in SCRIPTS, [])

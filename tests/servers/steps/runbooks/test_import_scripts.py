@@ -203,6 +203,7 @@ def test_existing_rows_and_objects_change_only_with_replace(compare, load, serve
 
 @pytest.mark.quick_cases("ScriptSession-run-p")
 @pytest.mark.parametrize(("owner", "function", "table"), [(swap, "_stage", "t"), (ScriptSession, "run", "p")])
+@pytest.mark.slow
 def test_write_during_the_import_refuses_the_swap(load, server, monkeypatch, owner, function, table):
     load(f"{PARENT} {CHILD};")
     original = getattr(owner, function)
@@ -217,6 +218,7 @@ def test_write_during_the_import_refuses_the_swap(load, server, monkeypatch, own
     assert sql(server, "SELECT id FROM shop.t") == [(7,)] * (table == "t")
 
 
+@pytest.mark.slow
 def test_table_that_was_not_copied_is_never_replaced(load, server, monkeypatch):
     load(PARENT)
     use = Needs.use
@@ -226,6 +228,7 @@ def test_table_that_was_not_copied_is_never_replaced(load, server, monkeypatch):
     assert sql(server, "TABLE shop.p") == [(1,)]
 
 
+@pytest.mark.slow
 def test_retry_after_the_swap_does_not_add_the_rows_again(load, server, monkeypatch):
     load(COUNTED)
     with monkeypatch.context() as patch, pytest.raises(Killed):
@@ -235,6 +238,7 @@ def test_retry_after_the_swap_does_not_add_the_rows_again(load, server, monkeypa
     assert sql(server, "TABLE shop.t") == [(1, 1)]
 
 
+@pytest.mark.slow
 def test_schema_option_refuses_a_script_that_writes_to_another_schema(load, server):
     load(PARENT, schema="live")
     with pytest.raises(Refused, match="could change live"):

@@ -253,6 +253,7 @@ def test_member_that_becomes_the_primary_during_the_checks_is_kept(kube, group, 
     assert deleted(kube) == [] and not is_locked(kube)
 
 
+@pytest.mark.slow
 def test_errant_transactions_are_discarded_only_as_far_as_the_plan_named_them(kube, group):
     with stopped(group, 2), errant(group, f"{SOURCE}:1"):
         with pytest.raises(Refused, match=rf"demo-2 has 1 transaction \({SOURCE}:1\)"):

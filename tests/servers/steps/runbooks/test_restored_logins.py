@@ -70,6 +70,7 @@ def login(kube, secret=SECRET):
     return Credentials(values["user"], values["password"])
 
 
+@pytest.mark.slow
 def test_advice_keeps_the_password_of_the_pods_and_discards_the_revived_one(group, kube, bucket):
     primary, discarded, name = group[0], login(kube), backup(kube, bucket)
     follow(run("rotate-credentials", secret=SECRET)[1][0])

@@ -185,6 +185,7 @@ def test_member_with_different_rows_is_not_promoted(kube, group, request):
         switch("demo-1", dry_run=True)
 
 
+@pytest.mark.slow
 def test_named_member_needs_the_acceptance(kube, group, capsys):
     diverge(group, 1)
     warn_of_unsound_members(kube, "demo")

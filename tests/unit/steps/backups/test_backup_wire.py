@@ -104,6 +104,7 @@ def test_lines_do_not_depend_on_how_the_stream_is_fragmented(seed: int) -> None:
         assert lines_of(stream, kinds, cuts) == (wanted, len(part), END)
 
 
+@pytest.mark.slow
 def test_rows_that_span_or_exactly_fill_packets_are_read() -> None:
     kinds = [PLAIN, ESCAPED, BASE64]
     rows: list[list[Value]] = [

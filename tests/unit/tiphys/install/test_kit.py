@@ -63,6 +63,7 @@ def pods_of_a_run(schedule, objects=KIT):
 
 
 @pytest.mark.parametrize(("day", "namespace"), [(SUNDAY, "tiphys"), (WEDNESDAY, "team-a")])
+@pytest.mark.slow
 def test_idle_kit_starts_at_most_400_pods_on_the_days_of_weekly_schedules(day, namespace):
     schedules = of_kind("CronWorkflow", stagger(KIT, namespace))
     pods = {

@@ -288,6 +288,7 @@ def test_child_follows_its_parent_through_a_rename_that_is_only_partly_possible(
 
 @pytest.mark.quick_cases("users_log")
 @pytest.mark.parametrize("target", ["people", "users_log"])
+@pytest.mark.slow
 def test_table_is_reported_if_the_source_renames_another_table_of_its_name(source, copy, target):
     before = ["CREATE TABLE app.users (id INT PRIMARY KEY)", "CREATE TABLE app.swap (id INT PRIMARY KEY)"]
     mistake = "RENAME TABLE app.users TO app.old, app.swap TO app.users"
@@ -301,6 +302,7 @@ def test_table_is_reported_if_the_source_renames_another_table_of_its_name(sourc
 
 @pytest.mark.quick_cases("MINIMAL")
 @pytest.mark.parametrize("image", ["FULL", "MINIMAL"])
+@pytest.mark.slow
 def test_cascade_from_a_parent_that_a_skipped_update_assigned_loses_no_row_silently(source, copy, image):
     before = [
         "CREATE TABLE app.users (id INT PRIMARY KEY)",

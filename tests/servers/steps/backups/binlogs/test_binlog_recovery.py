@@ -72,6 +72,7 @@ def test_conflict_with_skipped_transaction_is_resolved_by_advised_skip(shop, cop
     assert GtidSet.parse(gtids).contains(shop.executed()) and scheduler == "ON"
 
 
+@pytest.mark.slow
 def test_conflict_found_during_replay_is_reported_and_retry_resumes(shop, copy):
     shop.back_up()
     applied = shop.commit(order(2))
@@ -124,6 +125,7 @@ def test_internal_schemas_and_accounts_and_excluded_tables_are_skipped(shop, cop
     assert (done.verdict, done.missing_objects) == ("incomplete", f"change of account app ({both})")
 
 
+@pytest.mark.slow
 def test_gap_blocks_only_recoveries_that_cross_it(shop, copy):
     shop.back_up()
     wait_for_a_free_name()
@@ -177,6 +179,7 @@ def test_damaged_or_missing_file_is_reported(shop, copy):
         shop.plan()
 
 
+@pytest.mark.slow
 def test_a_damaged_file_can_be_skipped_but_the_recovery_is_incomplete(shop, copy):
     shop.back_up()
     shop.catch_up()

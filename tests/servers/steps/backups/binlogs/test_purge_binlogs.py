@@ -134,6 +134,7 @@ def test_file_in_use_is_a_failure_although_the_server_only_warns(group):
     assert names(group[0])[0] == used
 
 
+@pytest.mark.slow
 def test_archive_keeps_what_it_lacks(group, kube, empty_bucket, monkeypatch):
     kube.label("innodbclusters", "demo", {BINLOGS_LABEL: "on"})
     monkeypatch.delenv("S3_BUCKET", raising=False)

@@ -49,6 +49,7 @@ def rows(server, tables):
         pytest.param("SET binlog_row_image = MINIMAL", ("app.other",), marks=pytest.mark.soak),
     ],
 )
+@pytest.mark.slow
 def test_replay_gives_the_sources_rows_after_changes_to_parents(source, copy, session, exclude):
     families = [family("a", "id", "CASCADE"), family("b", "code", "CASCADE"), family("c", "id", "SET NULL")]
     source.commit("CREATE TABLE app.other (id INT PRIMARY KEY)", *(text for _, setup in families for text in setup))

@@ -88,6 +88,7 @@ def test_file_with_a_wrong_hash_is_not_stored(site, size):
     assert site.listed() == [good] and not site.copy.keys(f"backups/{bad}/rows")
 
 
+@pytest.mark.slow
 def test_binlogs_that_were_pruned_before_the_copy_are_a_reported_gap(site):
     site.back_up()
     site.made.add(3)
@@ -170,6 +171,7 @@ DAMAGE = {
 
 @pytest.mark.quick_cases("overwritten", "early-fork", "piece-path", "backup-path")
 @pytest.mark.parametrize("kind", DAMAGE)
+@pytest.mark.slow
 def test_damage_at_the_source_is_critical_and_leaves_the_copy(site, kind):
     site.made.interval = timedelta(hours=1)
     backup = site.back_up()

@@ -22,6 +22,7 @@ def record_pass(bucket, backup):
 
 @pytest.mark.quick_cases("to_bucket")
 @pytest.mark.parametrize("direction", ["to_bucket", "from_bucket"])
+@pytest.mark.slow
 def test_flood_of_backups_does_not_displace_recent_or_verified_ones(site):
     _, good = site.back_up(), site.back_up()
     site.mirror(**ONLY_NEWEST)

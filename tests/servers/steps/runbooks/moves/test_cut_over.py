@@ -131,6 +131,7 @@ def test_source_that_restarts_stays_read_only_until_the_advice_reverts_the_cut_o
 @pytest.mark.parametrize(
     "change", ["UPDATE shop.fixed SET value = 0 WHERE id = 1", "TRUNCATE shop.fixed", "DROP VIEW shop.total"]
 )
+@pytest.mark.slow
 def test_change_of_the_copy_is_refused_even_after_the_approval(sides, change):
     approved = compare(dry_run=False)
     sql(sides.target, change)
@@ -247,6 +248,7 @@ def test_source_that_a_person_makes_read_only_must_really_have_stopped(sides, mo
     assert switch().address and can_write(sides.target)
 
 
+@pytest.mark.slow
 def test_xa_transaction_stops_the_cut_over_until_it_has_ended(sides, monkeypatch):
     begin = ("XA START 'x'", "INSERT INTO shop.fixed VALUES (7, 7)", "XA END 'x'")
     with session(sides.source.address, 3306, ROOT) as client:

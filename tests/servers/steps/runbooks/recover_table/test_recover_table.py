@@ -281,6 +281,7 @@ def test_dropped_table_returns_with_triggers_keys_and_unused_ids(shop, copy, dro
     assert sql(shop.primary, "SELECT MAX(id) FROM app.audit")[0][0] > 40
 
 
+@pytest.mark.slow
 def test_replace_keeps_child_keys_reports_differences_and_can_be_replayed(shop, copy):
     before = state(shop)
     (mistake,) = shop.commit("DELETE FROM app.orders WHERE id = 2")
@@ -345,6 +346,7 @@ def test_update_that_cascades_through_a_parent_reaches_the_table(shop, copy):
     assert sql(copy, "TABLE app.c") == [(1, 2)]
 
 
+@pytest.mark.slow
 def test_copy_that_differs_from_the_scratch_server_is_dropped(shop, copy):
     transfer = prepared(shop, copy, "app.orders")
     before = state(shop)

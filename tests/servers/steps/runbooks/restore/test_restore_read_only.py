@@ -40,6 +40,7 @@ def restore(server, source, **options):
     return restore_from(source, Target(server.address, ROOT), name="b", only=[], **options).verdict
 
 
+@pytest.mark.slow
 def test_option_is_set_last_and_does_not_prevent_a_swap(server, bucket):
     sql(server, *ARCHIVE)
     _, writable = dump(server, bucket)

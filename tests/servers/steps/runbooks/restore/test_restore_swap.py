@@ -126,6 +126,7 @@ def events(capsys: pytest.CaptureFixture[str], name: str) -> list[dict[str, Any]
 
 @pytest.mark.quick_cases("schema")
 @SCOPES
+@pytest.mark.slow
 def test_rows_written_during_load_stay_in_old_table_and_are_reported(source, db, scope, capsys) -> None:
     expected = definitions(db, "shop")
     query(db, "INSERT INTO shop.orders VALUES (2, 22, 1, NULL)")

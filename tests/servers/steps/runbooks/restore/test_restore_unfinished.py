@@ -119,6 +119,7 @@ def test_dropped_restore_and_load_of_recover_table_allow_backups(shop, change):
     assert back_up(shop)
 
 
+@pytest.mark.slow
 def test_recovery_is_unfinished_until_its_replay_ends(shop, monkeypatch):
     shop.commit("INSERT INTO app.t VALUES (3)")
     shop.catch_up()
@@ -139,6 +140,7 @@ def test_recovery_is_unfinished_until_its_replay_ends(shop, monkeypatch):
     assert back_up(shop) and sql(shop.primary, "SELECT @@event_scheduler") == scheduler
 
 
+@pytest.mark.slow
 def test_new_cluster_is_not_backed_up_before_its_load_begins(shop, kube, monkeypatch):
     shop.commit("DROP SCHEMA app")
     found = step(find_backup, shop, "backup=latest", "servers=1")

@@ -87,6 +87,7 @@ def assert_undone(source, undo, *mistake):
     return result, after
 
 
+@pytest.mark.slow
 def test_preview_has_the_child_rows_and_the_undo_can_be_repeated_and_undone(shop, undo, capsys):
     before = state(shop)
     gtids = commit(shop, DELETE)
@@ -271,6 +272,7 @@ def test_refusal_says_what_is_missing_and_its_advice_restores_the_logged_rows(so
     assert sql(source.primary, "SELECT (SELECT COUNT(*) FROM app.p), COUNT(*) FROM app.c") == [(3, 0)]
 
 
+@pytest.mark.slow
 def test_later_run_adds_the_child_rows_to_an_incomplete_undo(shop, undo):
     before = state(shop)
     gtids = commit(shop, DELETE)

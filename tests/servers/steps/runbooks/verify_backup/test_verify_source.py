@@ -178,6 +178,7 @@ def test_copy_equals_secondary_under_write_load_and_limits_are_listed(shop, monk
     assert "`gone`" not in stated, "a recovery restores the grant on a dropped table"
 
 
+@pytest.mark.slow
 def test_unlogged_row_change_is_reported_with_table_and_key_range(shop):
     shop.unlogged("UPDATE orders SET note = 'Order 400' WHERE id = 400")
     try:
