@@ -17,6 +17,7 @@ import botocore.hooks
 import botocore.session
 import hypothesis
 import pytest
+from hypothesis.internal.conjecture import providers
 
 from steps.core.polling import use_clock
 from tests.help import PROJECT
@@ -70,6 +71,10 @@ def pytest_configure(config: pytest.Config) -> None:
     # Unset these variables, so that tests never use the developer's own platform or cluster.
     for name in ("TIPHYS_HOME", "KUBECONFIG"):
         os.environ.pop(name, None)
+    # Hypothesis parses every imported source file to use its constants in examples. That is slow, and the fixed
+    # examples would depend on which tests are selected.
+    if config.getoption("hypothesis_profile", None) != "soak":
+        pytest.MonkeyPatch().setattr(providers, "is_local_module_file", lambda _path: False)
     # With xdist, the main process receives the reports of all workers, but only the workers collect tests.
     worker = getattr(config, "workerinput", {}).get("workerid")
     if worker is None:
