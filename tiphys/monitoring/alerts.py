@@ -63,6 +63,14 @@ def _schedules(**matchers: str) -> str:
     return by_namespace(f"last_over_time({series(_SCHEDULES, **matchers)}[{RETENTION}])")
 
 
+def _until_zero(gauge: str, alert: str) -> str:
+    """Return the condition of an alert that fires if `gauge` is positive, and keeps firing while it is -1 (unknown)."""
+    # The range includes the previous evaluation if the rules are evaluated at least every five minutes.
+    previous = f'last_over_time(ALERTS{{alertname="{alert}"}}[6m])'
+    firing = f'label_replace({previous}, "cluster", "$1", "mysql_cluster", "(.+)")'
+    return f"{gauge} > 0 or ({gauge} < 0 and {maximum(firing)})"
+
+
 def _overdue(last: str, seconds: int, installed: str) -> str:
     """Return a query for the namespaces in which the timestamp metric `last` is more than `seconds` old.
 
@@ -139,10 +147,10 @@ ALERTS = (
     ),
     Alert(
         "TiphysClusterStalled",
-        existing(f"{reported(series('tiphys_cluster_stalls'))} > 0"),
+        existing(_until_zero(reported(series("tiphys_cluster_stalls")), "TiphysClusterStalled")),
         "critical",
         "0m",
-        "At the last check of a cluster, a lock or a Router stopped clients.",
+        "A lock or a Router stopped clients at the last check that could read the sessions.",
         "A lock or a Router stops the clients of {{ $labels.cluster }}.",
         "Run `tiphys sessions` to see who blocks whom. Then run `check-cluster`, which also updates this alert.",
     ),

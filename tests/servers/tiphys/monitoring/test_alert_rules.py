@@ -136,6 +136,10 @@ def checks() -> Iterator[History]:
     stalled = ("ClusterStalled", "A lock or a Router stops the clients of shop.")
     yield History("stalled").kit(stalls=1).fires(*stalled, cluster="shop")
     yield History("stall-ended").kit(HOURS[:-1], stalls=1).check(END - 10 * MINUTE)
+    for history in (History("stall-then-unknown"), History("stall-then-unknown-restart").restart(END - 90 * MINUTE)):
+        yield history.kit(HOURS[:-2], stalls=1).hourly(HOURS[-2:], stalls=-1).fires(*stalled, cluster="shop")
+    yield History("stall-ended-then-unknown").kit(HOURS[:-1], stalls=1).check(END - 10 * MINUTE).check(END, stalls=-1)
+    yield History("stall-never-known").kit(stalls=-1)
     yield History("warnings").kit(warnings=4, unknown=1)
     older = History("critical-older-kit").set(0, "cluster_findings", 2, severity="critical")
     yield older.fires(*critical, cluster="shop")
