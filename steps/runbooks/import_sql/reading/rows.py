@@ -5,23 +5,23 @@ from __future__ import annotations
 import re
 from functools import cache
 
+from steps.runbooks.import_sql.reading._repetition import one_or_more, zero_or_more
 from steps.runbooks.import_sql.reading.model import MIB, NotPlain
 from steps.runbooks.import_sql.reading.text import Text, quoted_pattern
 
 MAX_ROWS_BYTES = 2 * MIB
-_NAME = rb'(?:(?:`[^`]*+`)++|"[^"\\]*+"|[\w$\x80-\xff]++)'
+_NAME = rb'(?:%b|"[^"\\]*+"|[\w$\x80-\xff]++)' % one_or_more(rb"`[^`]*+`")
+_MODIFIERS = zero_or_more(rb"(?:LOW_PRIORITY|HIGH_PRIORITY|DELAYED|IGNORE|INTO)\b\s*+")
+_COLUMNS = zero_or_more(_NAME, rb"[\s,]")
 INSERT_HEAD = re.compile(
-    rb"(?:INSERT|REPLACE)\s++(?:(?:LOW_PRIORITY|HIGH_PRIORITY|DELAYED|IGNORE|INTO)\b\s*+)*+"
-    rb"(?P<table>%b(?:\.%b)?)\s*+(?:\((?P<columns>(?:%b|[\s,])*+)\)\s*+)?VALUES?\s*+(?=\()" % (_NAME, _NAME, _NAME),
+    rb"(?:INSERT|REPLACE)\s++%b(?P<table>%b(?:\.%b)?)\s*+(?:\((?P<columns>%b)\)\s*+)?VALUES?\s*+(?=\()"
+    % (_MODIFIERS, _NAME, _NAME, _COLUMNS),
     re.IGNORECASE,
 )
 _LITERAL_BYTES = b"0123456789abcdefABCDEFx.+-,()'NUL_inry"
 """The bytes of numbers, NULL and _binary. They cannot spell SELECT, TABLE or UPDATE."""
-_CONSTANT = re.compile(
-    rb"(?:[\s,()'+-]++|(?:0x[0-9a-f]++|0b[01]++|[\d.]++(?:e[+-]?\d++)?|NULL|TRUE|FALSE|DEFAULT|[bnx](?=')"
-    rb"|_binary)(?![\w$.\x80-\xff]|\s*\())*+",
-    re.IGNORECASE,
-)
+_LITERAL = rb"(?:0x[0-9a-f]++|0b[01]++|[\d.]++(?:e[+-]?\d++)?|NULL|TRUE|FALSE|DEFAULT|[bnx](?=')|_binary)"
+_CONSTANT = re.compile(zero_or_more(rb"[\s,()'+-]++", _LITERAL + rb"(?![\w$.\x80-\xff]|\s*\()"), re.IGNORECASE)
 """Literals whose strings were replaced by one quote."""
 ONLY_VALUES = "the statement is not a list of rows with literal values"
 
@@ -47,8 +47,8 @@ def _patterns(quoting: int) -> tuple[re.Pattern[bytes], ...]:
     string = quoted_pattern(quoting)
     row = rb"(?!)"
     for _ in range(4):
-        row = rb"\((?:[^'\"`()]++|%b|%b)*+\)" % (string, row)
-    value = rb"(?:[^'\"`(),]++|%b|%b)++" % (string, row)
+        row = rb"\(%b\)" % zero_or_more(rb"[^'\"`()]++", string, row)
+    value = one_or_more(rb"[^'\"`(),]++", string, row)
     return tuple(re.compile(each, re.DOTALL) for each in (string, rb"(%b)\s*+(?:,\s*+(?=\()|\Z)" % row, value))
 
 

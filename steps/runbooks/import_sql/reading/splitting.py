@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import cache
 
+from steps.runbooks.import_sql.reading._repetition import zero_or_more
 from steps.runbooks.import_sql.reading.model import MIB, BadFile, Options, RawStatement, Survey
 from steps.runbooks.import_sql.reading.rows import INSERT_HEAD, MAX_ROWS_BYTES, has_only_literals
 from steps.runbooks.import_sql.reading.text import BLOCK_COMMENT, LINE_COMMENT, Text, quoted_pattern, resolved
@@ -47,8 +48,8 @@ def _body(delimiter: bytes, quoting: int) -> re.Pattern[bytes]:
     """Return a pattern that stops at the delimiter, at a backslash, or at a string or comment that is incomplete."""
     plain = rb"[^'\"`/#\\%b-]++" % re.escape(delimiter[:1])
     other = rb"%b|%b|/\*!(?!\d{6})|(?!/\*)[^'\"`\\]" % (LINE_COMMENT, BLOCK_COMMENT)
-    parts = (plain, quoted_pattern(quoting), re.escape(delimiter), other)
-    return re.compile(rb"(?:%b|%b|(?!%b)(?:%b))*+" % parts, re.DOTALL)
+    other_unless_delimiter = rb"(?!%b)(?:%b)" % (re.escape(delimiter), other)
+    return re.compile(zero_or_more(plain, quoted_pattern(quoting), other_unless_delimiter), re.DOTALL)
 
 
 def split(chunks: Iterable[bytes], whole_file: bool = True, sql_mode: str = Options.sql_mode) -> Iterator[RawStatement]:

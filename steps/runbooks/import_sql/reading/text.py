@@ -6,6 +6,7 @@ import re
 from functools import cache
 
 from steps.clients.mysql.tokens import ANSI_QUOTES, NO_BACKSLASH_ESCAPES, Cursor, Token, tokenize
+from steps.runbooks.import_sql.reading._repetition import one_or_more
 from steps.runbooks.import_sql.reading.model import BadFile, Session
 
 CODECS = dict.fromkeys(("utf8mb4", "utf8mb3", "utf8", "ascii", "binary"), "utf-8") | {
@@ -30,7 +31,7 @@ def quoted_pattern(quoting: int) -> bytes:
 
 @cache
 def _parts(quoting: int) -> re.Pattern[bytes]:
-    plain = rb"(?:[^'\"`/*#-]++|%b|-(?!-))++" % quoted_pattern(quoting)
+    plain = one_or_more(rb"[^'\"`/*#-]++", quoted_pattern(quoting), rb"-(?!-)")
     comment = LINE_COMMENT + b"|" + BLOCK_COMMENT
     return re.compile(rb"%b|(?P<comment>%b)|(?P<open>/\*!(?P<version>\d{5})?)|\*/|." % (plain, comment), re.DOTALL)
 
