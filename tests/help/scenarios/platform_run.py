@@ -10,7 +10,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
@@ -26,6 +25,7 @@ from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
 from steps.core import advice
 from tests.help.local.platform import free_network, free_port
+from tests.help.suite.leftovers import new_platform_folder
 from tests.help.waiting import eventually
 from tiphys.cli import cli
 from tiphys.clients.cluster import Address, Cluster
@@ -226,7 +226,7 @@ def older_version() -> str:
 
 def start() -> Platform:
     """Start a platform on a free network and a free webhook port."""
-    home = Path(tempfile.mkdtemp(prefix="tiphys-scenarios-")) / "home"
+    home = new_platform_folder() / "home"
     platform = Platform(home, free_network(), free_port())
     try:
         options = (f"--network={platform.network}", f"--webhook-port={platform.webhook_port}")

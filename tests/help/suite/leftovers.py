@@ -2,6 +2,7 @@
 
 import os
 import signal
+import tempfile
 from contextlib import suppress
 from pathlib import Path
 
@@ -11,6 +12,15 @@ from tiphys.local.process.settings import PLATFORM_VARIABLE
 
 MARK = "TIPHYS_TESTS"
 """Environment variable that identifies the processes that a test run started."""
+
+
+def new_platform_folder():
+    """Create a folder with the run's mark in its name, because a platform's containers do not inherit `MARK`."""
+    return Path(tempfile.mkdtemp(prefix=_platform_prefix()))
+
+
+def _platform_prefix():
+    return f"{tempfile.gettempdir()}/tiphys-{os.environ.get(MARK, os.getpid())}-"
 
 
 class Leftovers:
@@ -31,9 +41,9 @@ class Leftovers:
 
 
 def _started_by(session):
-    """Return the running processes that belong to this test run, or to a platform in its temporary directory."""
+    """Return the running processes that belong to this test run, or to one of its platforms."""
     folder = session.config._tmp_path_factory.getbasetemp()
-    marks = (f"{MARK}={os.getpid()}\0", f"{PLATFORM_VARIABLE}={folder}/")
+    marks = (f"{MARK}={os.getpid()}\0", f"{PLATFORM_VARIABLE}={folder}/", f"{PLATFORM_VARIABLE}={_platform_prefix()}")
     found = {}
     for process in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):  # The process has exited, or belongs to another user.
