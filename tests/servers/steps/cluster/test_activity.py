@@ -134,7 +134,9 @@ def test_transaction_is_found_without_its_instrument(server, sessions):
     run(server, instrument.format("NO"))
     try:
         held = sessions.hold(server, "BEGIN", "UPDATE stock SET n = 1").connection_id
-        assert read_when(server, held).sessions[held].in_transaction
+        # The first reading can come from InnoDB's cache, if the previous test ended less than 0.1 s ago.
+        activity = read_when(server, held, lambda session: session.rows_modified == 1)
+        assert activity.sessions[held].in_transaction
     finally:
         run(server, instrument.format("YES"))
 
