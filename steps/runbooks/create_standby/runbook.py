@@ -5,7 +5,7 @@ from steps.core.runbook import Declaration, Disruption
 RUNBOOK = Declaration(
     name="create-standby",
     changes=("data", "size", "version", "settings"),
-    disruptions=dict.fromkeys(("clone-backup", "create-copy", "deploy-cluster", "restore-backup"), Disruption.CREATE),
+    disruptions=dict.fromkeys(("clone-backup", "create-copy", "deploy-cluster"), Disruption.CREATE),
     dry_run="Names the backup and the binlog history that it would use.",
     on_standby=True,
 )

@@ -7,7 +7,8 @@ from steps.core.runbook import Declaration, Disruption
 RUNBOOK = Declaration(
     name="restore",
     changes=("data",),
-    disruptions={"create-copy": Disruption.CREATE, "restore": Disruption.CREATE},
+    # `restore-backup` stops no server, and can run for hours on a cluster that is in use, so it is not listed.
+    disruptions=dict.fromkeys(("clone-backup", "create-copy", "deploy-cluster"), Disruption.CREATE),
     dry_run="Lists the objects that it would create, replace, remove and keep.",
     # `replace` overwrites tables, `abandon` lets a backup copy partly restored data, and `like` uses another cluster's
     # Secrets. The restrictions of `deploy-cluster` apply too.

@@ -96,7 +96,6 @@ def test_declaration_matches_its_template(name: str) -> None:
     assert bool(rules.dry_run) == ("dry-run" in parameters)
     assert set(rules.narrowed) <= set(rules.webhook or ()) <= parameters
     assert not set(rules.webhook or ()) & (APPLICATION | BRAKES | LOSSES | {"allow-outage", "replace"})
-    assert set(rules.disruptions) <= set(templates)
     assert rules.approval == ("needs-approval" in json.dumps(spec))
     if rules.rollback:
         assert callable(resolve_name(rules.rollback)) and spec["onExit"]
@@ -106,6 +105,16 @@ def test_declaration_matches_its_template(name: str) -> None:
         # On Argo 3.7.15, a restore waited forever for the mutex of its own suspend step, which had succeeded.
         assert not (requests and "suspend" in each), "Argo may not release the lock of a suspend template"
         assert not (requests and each.get("timeout", "87600h") != "87600h") or each["name"] == "topology-undo"
+
+
+@pytest.mark.parametrize("name", MANIFESTS)
+def test_runbooks_that_share_a_step_agree_on_its_disruption(name: str) -> None:
+    """The incident filter knows only a pod's template, so one declaration of a step applies to every runbook."""
+    pods = {each["name"] for each in MANIFESTS[name]["spec"]["templates"] if "container" in each}
+    declared = {pair for each in RULES.values() for pair in each.disruptions.items()}
+    effective = {(step, effect) for step, effect in declared if step in pods}
+    exit_handler = ("drill-undo", Disruption.FAULT)
+    assert effective - {exit_handler} == RULES[name].disruptions.items() - {exit_handler}
 
 
 # Each case runs every runbook as the second one.

@@ -221,7 +221,8 @@ def test_lock_hides_a_failure_only_if_a_live_run_took_it_earlier(kube, runbook, 
 @pytest.mark.parametrize(
     ("step", "finished", "arguments", "change", "is_reported"),
     [
-        ("restore", None, {}, "stopped", False),
+        ("clone-backup", None, {}, "stopped", False),
+        ("restore-backup", None, {}, "stopped", True),
         ("drill-measure", 30, {}, "stopped", False),
         ("drain-measure", None, {"cluster": "db-1"}, "evicted", False),
         ("drain-measure", None, {"cluster": "db-1"}, "stopped", True),
