@@ -28,6 +28,7 @@ from steps.orchestration.inspection import triggers
 from steps.orchestration.inspection.examine import examine
 from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, log_finding, log_findings, write_reports
 from steps.orchestration.schedules._mirrors import with_mirror
+from steps.runbooks.check_all_clusters._planned_restart import allow_for_planned_restart
 
 
 @step("check-all-clusters")
@@ -63,7 +64,7 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     for name, resource in by_name.items():
         try:
             with short_time_limits():
-                checked.append(log_findings(examine(kube, name, backups)))
+                checked.append(log_findings(allow_for_planned_restart(examine(kube, name, backups))))
             notice_new_primary(kube, checked[-1].inspection.facts.topology)
             start_after_check(kube, resource, checked[-1])
         except StepError as error:  # An error such as a missing Secret must not prevent checking the other clusters.

@@ -34,9 +34,12 @@ from steps.cluster.health import read_facts, servers
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, health
 from steps.cluster.locks import cluster_lock, multi_primary
 from steps.cluster.login import find_login
+from steps.core.errors import FoundCritical
 from steps.orchestration.diagnosis.diagnose import Diagnosis
 from steps.orchestration.inspection import examine, judge
 from steps.orchestration.inspection.examine import inspect_cluster
+from steps.runbooks.check_all_clusters.step import check_all_clusters
+from steps.runbooks.check_cluster.step import check_cluster
 from steps.runbooks.incident_report.step import incident_report
 from tests.help.drills.journal import make_book
 from tests.help.local.apiserver import object_of
@@ -501,6 +504,45 @@ def test_injected_fault_is_found_by_its_own_check(world: World, fault: Fault, mo
         monkeypatch.setattr(judge, checks, kept)
     inspection = replace(inspection, diagnosis=Diagnosis())
     assert fault.check not in problems(inspection), "the fault must be missed without its check"
+
+
+@contextmanager
+def locked_by_run(world: World, operation: str, phase: str = "Running") -> Iterator[None]:
+    spec = {"workflowTemplateRef": {"name": "any"}}
+    world.kube.create("workflows", object_of("Workflow", "own", "argoproj.io/v1alpha1", spec=spec))
+    world.kube.patch("workflows", "own", {"status": {"phase": phase}})
+    cluster_lock.acquire(world.kube, "demo", cluster_lock.ClusterLock("own", operation, cluster_lock.now()))
+    yield
+    cluster_lock.release(world.kube, "demo", "own")
+    world.kube.delete("workflows", "own")
+
+
+@pytest.mark.variation
+def test_scheduled_check_allows_for_a_planned_restart(world: World, tmp_path, monkeypatch) -> None:
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+
+    def critical_checks(step, *arguments):
+        try:
+            outputs = step.function("tiphys", *arguments)
+        except FoundCritical as error:
+            outputs = error.outputs
+        return [each["check"] for each in json.loads(outputs.critical_findings)]
+
+    def scheduled_check_during(*run):
+        with locked_by_run(world, *run):
+            return critical_checks(check_all_clusters)
+
+    with out_of_the_group(world):
+        assert critical_checks(check_all_clusters) == ["members"]
+        assert scheduled_check_during("rolling-restart") == scheduled_check_during("crash") == []
+        assert "wait for the run own to end" in (tmp_path / "report.json").read_text()
+        for run in (("rolling-restart", "Failed"), ("switch-primary",), ("rebuild-member",), ("custom-runbook",)):
+            assert scheduled_check_during(*run) == ["members"], run
+        with locked_by_run(world, "rolling-restart"):
+            assert critical_checks(check_cluster, "demo", CRITICAL, False) == ["members"]
+        world.sql("demo-1", "STOP GROUP_REPLICATION")
+        assert scheduled_check_during("rolling-restart")
+        world.servers["demo-1"].join()
 
 
 @contextmanager
