@@ -19,6 +19,7 @@ from urllib.parse import unquote
 
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.settings import Settings
+from tests.help.suite.leftovers import marked
 from tiphys.local.s3 import programs
 
 ALWAYS = 10**9
@@ -229,7 +230,7 @@ class Server:
         command += ["--iam-dir", str(folder / "users"), "posix"]
         if not programs.keeps_attributes(self.objects):
             command += ["--sidecar", str(folder / "attributes")]
-        environment = {"ROOT_ACCESS_KEY": self.key, "ROOT_SECRET_KEY": self.secret}
+        environment = marked({"ROOT_ACCESS_KEY": self.key, "ROOT_SECRET_KEY": self.secret})
         with (folder / "log").open("w") as log:
             self.process = subprocess.Popen([*command, str(self.objects)], env=environment, stdout=log, stderr=log)
         for _ in range(200):

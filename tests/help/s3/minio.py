@@ -9,6 +9,7 @@ from steps.clients.s3.settings import Settings
 from tests.help import PROJECT
 from tests.help.local.platform import free_port
 from tests.help.programs.needed_programs import require
+from tests.help.suite.leftovers import marked
 from tests.help.waiting import eventually
 
 DOCS = PROJECT / "docs" / "shared-bucket.md"
@@ -29,7 +30,7 @@ class Minio:
             "PATH": "/usr/bin:/bin",
         }
         command = [require("minio"), "server", "--quiet", "--address", self.url[7:], str(folder / "data")]
-        self.process = subprocess.Popen(command, env=self.environment, stdout=subprocess.DEVNULL)
+        self.process = subprocess.Popen(command, env=marked(self.environment), stdout=subprocess.DEVNULL)
 
     def mc(self, *arguments, check=True):
         command = [require("mc"), *arguments]

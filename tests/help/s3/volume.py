@@ -13,6 +13,7 @@ from steps.clients.s3.settings import Settings
 from tests.help import PROJECT
 from tests.help.local.platform import own_subnet
 from tests.help.programs.needed_programs import require
+from tests.help.suite.leftovers import marked
 from tests.help.waiting import eventually
 from tiphys.install import kustomize
 
@@ -45,7 +46,7 @@ class GatewayPod:
         )
         path = f"{Path(require('versitygw')).parent}:{Path(sys.executable).parent}:{os.defpath}"
         self.processes = [
-            subprocess.Popen(command, env={"PATH": path, **self.keys}, stdout=subprocess.DEVNULL)
+            subprocess.Popen(command, env=marked({"PATH": path, **self.keys}), stdout=subprocess.DEVNULL)
             for command in ([*proxy, self.host], server)
         ]
         try:

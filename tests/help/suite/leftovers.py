@@ -14,6 +14,11 @@ MARK = "TIPHYS_TESTS"
 """Environment variable that identifies the processes that a test run started."""
 
 
+def marked(environment):
+    """Add the run's mark to the environment of a process that does not inherit the test's."""
+    return {**environment, MARK: os.environ.get(MARK, "")}
+
+
 def new_platform_folder():
     """Create a folder with the run's mark in its name, because a platform's containers do not inherit `MARK`."""
     return Path(tempfile.mkdtemp(prefix=_platform_prefix()))

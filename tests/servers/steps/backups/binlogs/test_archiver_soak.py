@@ -32,6 +32,7 @@ from tests.help.local.apiserver import ApiServer, pod
 from tests.help.mysql.group import ROOT, mysql_group
 from tests.help.mysql.keyring import with_keyring
 from tests.help.s3 import faults as s3_faults
+from tests.help.suite.leftovers import marked
 from tests.help.waiting import eventually
 from tiphys.local.mysql import packages
 
@@ -161,7 +162,7 @@ def restart_s3(world, rng):
     s3.process.wait()
     time.sleep(rng.uniform(0, 3))
     keys = {"ROOT_ACCESS_KEY": s3.key, "ROOT_SECRET_KEY": s3.secret}
-    s3.process = subprocess.Popen(s3.process.args, env=keys, stdout=subprocess.DEVNULL)
+    s3.process = subprocess.Popen(s3.process.args, env=marked(keys), stdout=subprocess.DEVNULL)
 
 
 def restart_member(world, rng):
