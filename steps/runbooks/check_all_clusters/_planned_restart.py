@@ -40,4 +40,4 @@ def _as_planned(finding: Finding, run: str) -> Finding:
     if finding.check != "members" or finding.severity != CRITICAL:
         return finding
     seen = f"{finding.seen}; the run {run} is changing the cluster"
-    return Finding(finding.check, WARNING, seen, finding.means, f"wait for the run {run} to end", waits=True)
+    return Finding("members", WARNING, seen, finding.means, f"wait for the run {run} to end", waits=True)
