@@ -96,6 +96,7 @@ def test_declaration_matches_its_template(name: str) -> None:
     assert bool(rules.dry_run) == ("dry-run" in parameters)
     assert set(rules.narrowed) <= set(rules.webhook or ()) <= parameters
     assert not set(rules.webhook or ()) & (APPLICATION | BRAKES | LOSSES | {"allow-outage", "replace"})
+    assert set(rules.disruptions) <= set(templates)
     assert rules.approval == ("needs-approval" in json.dumps(spec))
     if rules.rollback:
         assert callable(resolve_name(rules.rollback)) and spec["onExit"]

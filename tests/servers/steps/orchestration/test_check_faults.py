@@ -541,7 +541,7 @@ def test_scheduled_check_allows_for_a_planned_restart(world: World, tmp_path, mo
         with locked_by_run(world, "rolling-restart"):
             assert critical_checks(check_cluster, "demo", CRITICAL, False) == ["members"]
         world.sql("demo-1", "STOP GROUP_REPLICATION")
-        assert scheduled_check_during("rolling-restart")
+        assert scheduled_check_during("rolling-restart") == ["members"]
         world.servers["demo-1"].join()
 
 
