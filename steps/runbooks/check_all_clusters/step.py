@@ -64,7 +64,8 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     for name, resource in by_name.items():
         try:
             with short_time_limits():
-                checked.append(log_findings(allow_for_planned_restart(examine(kube, name, backups))))
+                examined = examine(kube, name, backups)
+            checked.append(log_findings(allow_for_planned_restart(examined)))
             notice_new_primary(kube, checked[-1].inspection.facts.topology)
             start_after_check(kube, resource, checked[-1])
         except StepError as error:  # An error such as a missing Secret must not prevent checking the other clusters.
