@@ -55,4 +55,14 @@ RELEASED_HELP = {
     ),
     "tiphys_run_timestamp_seconds": "End of the last run with this phase, as a Unix timestamp.",
     "tiphys_schedule_timestamp_seconds": "End of the schedule's last run with this phase, as a Unix timestamp.",
+    "tiphys_cluster_blocked_sessions": "Number of sessions that waited in a stall at the last check. -1 if unknown.",
+    "tiphys_cluster_history_length": "Longest InnoDB history list of a member at the last check.",
+    "tiphys_cluster_oldest_transaction_seconds": (
+        "Age of the application's oldest open transaction at the last check, in seconds."
+    ),
+    "tiphys_cluster_stalls": "Number of locks and Routers that stopped clients at the last check. -1 if unknown.",
+    "tiphys_mirror_lag_seconds": "Largest age of a declared mirror's data, in seconds.",
+    "tiphys_mirrors_failing": "Mirrors that are behind, stopped or have a damaged source.",
+    "tiphys_standby_lag_seconds": "Largest age of a standby's data beyond its delay.",
+    "tiphys_standbys_failing": "Standbys that are behind, stopped or diverged.",
 }

@@ -93,7 +93,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.6.0"
+            value: "0.7.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -215,7 +215,7 @@ spec:
                 optional: true
           - name: TIPHYS_RUNBOOK
             value: archive-binlogs
-        image: ghcr.io/tiphys/step:0.6.0
+        image: ghcr.io/tiphys/step:0.7.0
         resources:
           limits:
             cpu: "1"
@@ -300,7 +300,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.6.0"
+            value: "0.7.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -311,7 +311,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: archive-binlogs
-        image: ghcr.io/tiphys/step:0.6.0
+        image: ghcr.io/tiphys/step:0.7.0
         resources:
           limits:
             cpu: "1"
