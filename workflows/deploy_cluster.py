@@ -16,6 +16,7 @@ You can run it again at any time. It never removes servers or Routers; use *Scal
 
 If volumes of an earlier cluster with this name exist, their data is reused. If one volume has transactions that the
 others lack, those are copied first. If several volumes have such transactions, nothing starts until you choose one.
+Such a cluster gets the version, spec and labels of its newest backup. If it has no backup, you must set `version`.
 """
 
 
@@ -27,5 +28,5 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=workflow_parameters([deploy_cluster]),
     ) as template:
-        container(deploy_cluster)
+        container(deploy_cluster, s3=True, s3_needed=False, backup_key=True)
     return template

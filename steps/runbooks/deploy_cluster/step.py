@@ -22,6 +22,7 @@ from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.resource import Cluster
 from steps.cluster.spec import gitops
+from steps.cluster.spec.copy import copy_of
 from steps.cluster.spec.innodbcluster import (
     CREATED_BY_ANNOTATION,
     KEEP,
@@ -33,6 +34,7 @@ from steps.cluster.spec.innodbcluster import (
     compare,
     drills_of,
     even_count_warning,
+    my_cnf,
     new_cluster,
     new_password,
     root_secret,
@@ -54,6 +56,7 @@ from steps.core.log import log
 from steps.core.polling import now, poll_until
 from steps.core.report.text import counted, sentence
 from steps.orchestration.frame.change import Change, Plan
+from steps.runbooks.deploy_cluster.earlier import Earlier, find_earlier
 from steps.runbooks.deploy_cluster.runbook import RUNBOOK
 
 _EFFECTS = {"created": "was created", "changed": "was changed", "unchanged": "needed no change"}
@@ -70,7 +73,8 @@ class DeployOptions(TargetOptions):
     version: str | None = option_field(
         type=VERSION,
         default=None,
-        help="MySQL version. If empty, the operator uses the newest version that it supports.",
+        help="MySQL version. If empty, the operator uses the newest version that it supports. A deleted "
+        "cluster whose volumes remain gets the version of its newest backup.",
     )
     mycnf: str | None = option_field(
         type=SETTINGS,
@@ -146,6 +150,7 @@ class _Found:
     deadline: float
     request: ClusterRequest
     existing: Cluster | None
+    earlier: Earlier | None
     leftover: Sequence[str]
     patch: dict[str, Any]
 
@@ -165,13 +170,18 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         self._adds_guard_events = not self._is_part_of_restore  # A restore adds them when it has loaded the data.
 
     def plan(self) -> Plan[_Found]:
-        kube, cluster, servers = self.kube, self.cluster, self.options.servers
+        kube, cluster = self.kube, self.cluster
         started = now()
         existing = kube.find_cluster(cluster)
-        request = _guarded_if_new(kube, cluster, existing, self.options.request())
+        request = self.options.request()
+        earlier = None if self._is_part_of_restore else find_earlier(kube, cluster, existing, request)
+        request = _guarded_if_new(kube, cluster, existing, earlier.request if earlier else request)
+        servers = request.servers
         leftover = leftover_claims(kube, cluster, servers)
         unused = unused_claims(kube, cluster, servers)
         warnings = [even_count_warning(servers)]
+        if earlier:
+            warnings += earlier.warnings
         if leftover:
             warnings.append(describe_old_data(cluster, leftover))
         if unused:
@@ -181,11 +191,11 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             )
         patch: dict[str, Any] = {}
         if existing:
-            patch = _allowed_difference(kube, existing, request).patch
+            patch = _allowed_difference(kube, existing, request, earlier).patch
             actions = _describe_patch(patch)
         else:
-            _valid_new_cluster(kube, cluster, request)
-            actions = [f"create {cluster} with servers={servers} and routers={self.options.routers}"]
+            _valid_new_cluster(kube, cluster, request, earlier)
+            actions = [f"create {cluster} with servers={servers} and routers={request.routers}"]
             actions += [f"reuse the data of PVC {claim}" for claim in leftover]
             actions += [f"ignore the data of PVC {claim}" for claim in unused]
         # In a restore, the approved plan is that of the restore, which includes its new cluster.
@@ -196,6 +206,7 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             deadline=started + self.options.timeout_seconds,
             request=request,
             existing=existing,
+            earlier=earlier,
             leftover=leftover,
             patch=patch,
         )
@@ -203,8 +214,8 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
 
     def apply(self, found: _Found) -> None:
         kube, cluster = self.kube, self.cluster
-        servers, routers = self.options.servers, self.options.routers
-        change = create_or_update(kube, cluster, found.request)
+        servers, routers = found.request.servers, found.request.routers
+        change = create_or_update(kube, cluster, found.request, found.earlier)
         git_change = gitops.announce(found.existing, found.patch.get("spec", {})) if found.existing else ""
         self.result = replace(self.result, change=change, git_change=git_change)
         # `resource` is first read here, because a new cluster did not exist before.
@@ -212,7 +223,7 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
 
         def unmet(snapshot: ClusterSnapshot) -> str:
             missing = snapshot.missing(servers, routers)
-            return "; ".join(filter(None, [old.adopt(snapshot), missing])) if missing else ""
+            return "; ".join(filter(None, [old.adopt(snapshot), missing]))
 
         goal = f"{cluster}: {servers} members ONLINE, {routers} Routers ready"
         try:
@@ -236,7 +247,7 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         primary = self.ready.topology.primary
         if self.old.pods and primary:
             revoke_foreign_access(self.kube, self.cluster, primary.address, self.credentials)
-        size = f"{counted(self.options.servers, 'server')} and {counted(self.options.routers, 'Router')}"
+        size = f"{counted(found.request.servers, 'server')} and {counted(found.request.routers, 'Router')}"
         summary = f"The cluster {self.cluster} {_EFFECTS[self.result.change]}, and is ready with {size}."
         if used := found.leftover or [claim_of(pod) for pod in self.old.adopted]:
             summary += f" {sentence(describe_old_data(self.cluster, used))}"
@@ -245,7 +256,7 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             primary=primary.pod if primary else "",
             members_online=self.ready.topology.online,
             drills=drills_of(with_declared(self.kube, self.resource)),
-            router_address=self.address if self.options.routers else "",
+            router_address=self.address if found.request.routers else "",
             seconds=round(now() - found.started, 3),
             summary=summary,
         )
@@ -265,7 +276,7 @@ def deploy_cluster(options: DeployOptions) -> DeployClusterOutputs:
     return _Deployment(options).run()
 
 
-def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
+def create_or_update(kube: Kube, cluster: str, request: ClusterRequest, earlier: Earlier | None = None) -> str:
     """Create or update the InnoDBCluster. Return "created", "changed" or "unchanged".
 
     Raises:
@@ -277,19 +288,19 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
     existing = kube.find_cluster(cluster)
     if existing is None:
         # Validate before creating anything, so that a refused request does not leave a Secret behind.
-        resource = _valid_new_cluster(kube, cluster, request)
+        resource = _valid_new_cluster(kube, cluster, request, earlier)
         if run := os.environ.get("TIPHYS_WORKFLOW"):
             resource["metadata"].setdefault("annotations", {})[CREATED_BY_ANNOTATION] = run
-        if kube.find("secrets", secret_name(cluster)) is None:
+        if kube.find("secrets", resource.root_secret) is None:
             kube.create("secrets", root_secret(cluster, new_password()))
             log("secret-created", secret=secret_name(cluster))
         try:
             kube.create(CLUSTERS, resource)
         except Conflict:
-            return create_or_update(kube, cluster, request)  # Another client has just created the cluster.
+            return create_or_update(kube, cluster, request, earlier)  # Another client has just created the cluster.
         log("cluster-created", cluster=cluster, servers=request.servers, routers=request.routers)
         return "created"
-    difference = _allowed_difference(kube, existing, request)
+    difference = _allowed_difference(kube, existing, request, earlier)
     for note in difference.notes:
         log("difference-ignored", cluster=cluster, what=note)
     is_new = _is_created_by_this_run(existing)
@@ -315,8 +326,11 @@ def _guarded_if_new(kube: Kube, cluster: str, existing: Cluster | None, request:
     return request if is_decided else replace(request, join_guard="on")
 
 
-def _valid_new_cluster(kube: Kube, cluster: str, request: ClusterRequest) -> Cluster:
-    resource = new_cluster(cluster, request)
+def _valid_new_cluster(kube: Kube, cluster: str, request: ClusterRequest, earlier: Earlier | None) -> Cluster:
+    source = earlier.source if earlier else None
+    resource = copy_of(source, cluster, request, my_cnf(request.mycnf)) if source else new_cluster(cluster, request)
+    if earlier:
+        earlier.complete_resource(resource, request)
     stored_request.mark_new_cluster(resource)
     # Refuse the request if Tiphys would be unable to verify the new cluster's TLS certificate.
     tls.trust_for(kube, resource)
@@ -324,7 +338,7 @@ def _valid_new_cluster(kube: Kube, cluster: str, request: ClusterRequest) -> Clu
     return resource
 
 
-def _allowed_difference(kube: Kube, existing: Cluster, request: ClusterRequest) -> Difference:
+def _allowed_difference(kube: Kube, existing: Cluster, request: ClusterRequest, earlier: Earlier | None) -> Difference:
     if existing.is_being_deleted:
         raise Temporary(
             f"InnoDBCluster {existing.name} is being deleted. Wait for the deletion to finish, then deploy it again."
@@ -334,12 +348,16 @@ def _allowed_difference(kube: Kube, existing: Cluster, request: ClusterRequest) 
     difference = compare(existing, request)
     if difference.refusals:
         raise Refused(". ".join(difference.refusals) + ". Nothing was changed.")
+    if earlier:
+        earlier.add_settings(difference.patch)
     return difference
 
 
 def _describe_patch(patch: dict[str, Any]) -> list[str]:
     labels = patch.get("metadata", {}).get("labels", {})
     actions = [f"set the label {key}={value}" for key, value in labels.items()]
+    annotations = patch.get("metadata", {}).get("annotations", {})
+    actions += [f"set the annotation {key}={value}" for key, value in annotations.items()]
     spec = patch.get("spec", {})
     if "instances" in spec:
         actions.append(f"increase the number of servers to {spec['instances']}")
