@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from steps.clients.kube.api import Object
-from tiphys.local.api.errors import ApiError
+from tiphys.local.api.errors import ApiError, NotFound
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.accounts import follows_9_3
 from tiphys.local.innodbcluster.backup_spec import parse_init
@@ -102,6 +102,8 @@ class ClusterController:
                 await publish_status(kube, cluster, "INVALID", 0)
                 await context.reporter.record_event(cluster, "InvalidArgument", str(error), "Error")
             return INVALID_POLL_SECONDS
+        if deleting and not created and await self._waits_for_first_server(spec):
+            return POLL_SECONDS
         if deleting:
             await ensure.scale_to_zero(kube, spec.name, spec.namespace)
         else:
@@ -145,6 +147,17 @@ class ClusterController:
         complete = diagnosis.status == "ONLINE" and len(diagnosis.online) == len(pods) == spec.instances
         idle = complete and not context.tasks and not context.registrations.pending
         return POLL_SECONDS if idle else BUSY_POLL_SECONDS
+
+    async def _waits_for_first_server(self, spec: ClusterSpec) -> bool:
+        """Operator 9.3 retries a deletion until it can connect to the first pod, unless the StatefulSet is gone."""
+        first = min(self._context.pods("mysqld"), key=lambda pod: pod["metadata"]["name"], default=None)
+        if first is None or from_pod(first, None, None).configured:
+            return False
+        try:
+            stateful_set = await self._context.kube.get("statefulsets", spec.name, spec.namespace)
+        except NotFound:
+            return False
+        return bool(stateful_set["spec"]["replicas"])
 
     async def _has_fenced_writes(self, diagnosis: Diagnosis) -> bool:
         """MySQL Shell reports FENCED_WRITES only in a ClusterSet. Operator 9.3 takes that for a lost quorum."""
