@@ -90,6 +90,7 @@ nav:
       - safety.md
       - operations.md
       - deploy.md
+      - profiles.md
       - switch-primary.md
       - busy-switch.md
       - rolling-restart.md

@@ -92,10 +92,11 @@
     runbooks: A mapping from alert names to [other runbooks](alerts.md#starting-other-runbooks).
 
 - heading: "### Other ConfigMaps"
-  text: You write the first two. Tiphys and its installers maintain the others.
+  text: You write the first three. Tiphys and its installers maintain the others.
   column: name
   keys:
     tiphys-clusters: The [declared labels and annotations](fleet.md#declared-clusters), with one key per cluster.
+    tiphys-profiles: The [profiles](profiles.md) of new clusters, with one key per profile.
     CLUSTER-verify-queries: Your own queries for the [verification](verify.md) of a cluster's backups.
     tiphys-artifacts: The artifact repository in which Argo stores [reports](s3.md#reports).
     tiphys-install: The saved options of `tiphys install`.
@@ -173,6 +174,7 @@
     artifactRepository.useCABundle: "`true` uses `caBundle` from the S3 Secret."
     settings: Keys of the ConfigMap [`tiphys-settings`](#tiphys-settings), except `drills`.
     clusters: The `labels` and `annotations` of [declared clusters](fleet.md#declared-clusters), by cluster name.
+    profiles: The [profiles](profiles.md) of new clusters, by name.
     argo.instanceID: The [instance ID](install.md#argos-settings) of Argo's controller.
     nodePermissions.enabled: "`true` grants the [node permissions](teams.md#node-permissions). Read their warning first."
     events.enabled: "`true` installs the [webhook](webhook.md), which needs Argo Events."

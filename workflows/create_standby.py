@@ -9,7 +9,7 @@ from steps.runbooks.restore.step import restore
 from workflows.building.containers import call, container, output_of
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import READING
-from workflows.restore import _creation
+from workflows.restore import SIZE, _creation
 
 DESCRIPTION = """\
 Restores a new cluster, and keeps it following the binlog archive of `from-cluster` or a mirror of it. Applications can
@@ -23,7 +23,9 @@ _OF_NEW_CLUSTER = ("servers", "version", "mycnf", "storage", "environment", "dri
 
 def build() -> WorkflowTemplate:
     of_restore = {each.name: each for each in workflow_parameters([restore, find_backup, deploy_cluster])}
-    parameters = [*workflow_parameters([plan_standby]), *(of_restore[name] for name in _OF_NEW_CLUSTER)]
+    last = (*_OF_NEW_CLUSTER, *SIZE)
+    parameters = [each for each in workflow_parameters([plan_standby]) if each.name not in last]
+    parameters += [of_restore[name] for name in last]
     exposed = {each.name for each in parameters}
     fixed = {name: each.value or "" for name, each in of_restore.items() if name not in exposed}
     fixed |= {"backup": "{{inputs.parameters.backup}}", "from-cluster": "", "skip-gtid": ""}

@@ -39,7 +39,8 @@ FIRST = (
     *("cluster", "backup", "from-cluster", "create", "schemas", "tables", "replace"),
     *("invisible-key", "accept-missing", "parallel"),
 )
-LAST = ("abandon", "dry-run", "from-bucket", "from-namespace")
+SIZE = ("cpu", "memory", "storage-class", "profile")
+LAST = ("abandon", "dry-run", "from-bucket", "from-namespace", *SIZE)
 CREATE = "{{workflow.parameters.create}} == true"
 EXISTING = "{{workflow.parameters.create}} != true"
 PROCEEDS = "{{steps.find-backup.outputs.parameters.goes-on}} == true"
@@ -60,7 +61,7 @@ def build() -> WorkflowTemplate:
             "Point in time": ["until", "until-gtid", "before-gtid", "skip-gtid"],
             "New cluster": [
                 "like",
-                *(each.name for each in deploy_cluster.parameters if each.name != "cluster"),
+                *(each.name for each in deploy_cluster.parameters if each.name not in ("cluster", *LAST)),
                 "clone",
             ],
         },

@@ -57,6 +57,12 @@ settings: {}
 #       tiphys.dev/backups: "on"
 clusters: {}
 
+# Partial InnoDBCluster specs, for the parameter `profile`. Every new cluster gets the profile `default`. For example:
+#   default:
+#     datadirVolumeClaimTemplate:
+#       storageClassName: gp3
+profiles: {}
+
 argo:
   # The instanceID of the Argo Workflows controller, if it has one.
   instanceID: ""

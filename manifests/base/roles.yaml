@@ -62,7 +62,7 @@ rules:
   - apiGroups: [""]
     resources: ["serviceaccounts"]
     verbs: ["get"]
-  # deploy-cluster reports why the operator rejected a cluster.
+  # deploy-cluster reports why a cluster does not start.
   - apiGroups: [""]
     resources: ["events"]
     verbs: ["list"]
@@ -302,6 +302,10 @@ rules:
   - apiGroups: [""]
     resources: ["persistentvolumeclaims"]
     verbs: ["list", "delete"]
+  # Events say why a scratch cluster does not start.
+  - apiGroups: [""]
+    resources: ["events"]
+    verbs: ["list"]
   # The account in a backup's stored spec is used only if it exists.
   - apiGroups: [""]
     resources: ["serviceaccounts"]
@@ -378,7 +382,7 @@ rules:
     resources: ["persistentvolumeclaims"]
     verbs: ["list", "delete"]
   - apiGroups: [""]
-    resources: ["resourcequotas", "limitranges"]
+    resources: ["resourcequotas", "limitranges", "events"]
     verbs: ["list"]
   - apiGroups: ["argoproj.io"]
     resources: ["workflows"]

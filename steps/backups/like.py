@@ -86,14 +86,15 @@ def report_unapplied(cluster: str, source: SourceSettings, given: str, copied: s
 def sized_like(source: SourceSpec, request: ClusterRequest) -> ClusterRequest:
     """Return `request` with the server count, Router count and volume size of the source cluster.
 
-    A value in `request` that differs from its default is kept.
+    A value in `request` that differs from its default is kept. With a profile, `build_cluster` decides the volume size.
     """
     default = DEFAULT_REQUEST
+    copies_storage = request.storage == default.storage and not request.profile
     return replace(
         request,
         servers=source.servers if request.servers == default.servers else request.servers,
         routers=min(source.routers, 9) if request.routers == default.routers else request.routers,
-        storage=(source.storage or default.storage) if request.storage == default.storage else request.storage,
+        storage=(source.storage or default.storage) if copies_storage else request.storage,
     )
 
 

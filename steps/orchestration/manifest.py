@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.workflows import arguments_of as arguments_of
 from steps.clients.kube.workflows import instance_labels, is_over, nodes_of
+from steps.clients.kube.workflows import template_of as template_of
 from steps.core.parameters import spelling
 
 TRIGGER_LABEL, CLUSTER_LABEL, TEMPLATE_LABEL = "tiphys.dev/trigger", "tiphys.dev/cluster", "tiphys.dev/template"
@@ -41,17 +42,8 @@ def run_manifest(name: str, template: str, trigger: str, arguments: Mapping[str,
     }
 
 
-def arguments_of(run: Mapping[str, Any]) -> dict[str, str]:
-    parameters = ((run.get("spec") or {}).get("arguments") or {}).get("parameters") or []
-    return {parameter["name"]: str(parameter.get("value", "")) for parameter in parameters}
-
-
 def is_dry_run(arguments: Mapping[str, object]) -> bool:
     return spelling.normalize("boolean", str(arguments.get("dry-run"))) == "true"
-
-
-def template_of(run: Object) -> str:
-    return str(((run.get("spec") or {}).get("workflowTemplateRef") or {}).get("name") or "")
 
 
 def unfinished_runs(runs: Iterable[Object], cluster: str) -> list[Object]:

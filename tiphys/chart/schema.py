@@ -81,6 +81,7 @@ def values_schema(objects: list[Object]) -> Object:
         ),
         "settings": _fields(**{key: _SETTING_RULES.get(key, _SCALAR) for key in settings}),
         "clusters": _map(_DNS_LABEL, _declared_cluster()),
+        "profiles": _map(_DNS_LABEL, {"type": ["object", "string"]}),
         "argo": _fields(instanceID=_LABEL | {"type": ["string", "integer"]}),
         "nodePermissions": _fields(enabled=_BOOLEAN),
         "events": _fields(enabled=_BOOLEAN, namespace=_empty_or(_DNS_LABEL), existingSecret=_empty_or(_OBJECT_NAME)),

@@ -94,6 +94,18 @@ spec:
       - name: parallel
         description: Number of connections that load rows.
         value: "4"
+      - name: cpu
+        description: CPU request of each server in a new cluster, such as 2 or 500m.
+        value: ''
+      - name: memory
+        description: Memory request and limit of each server in a new cluster, such as 4Gi. The buffer pool, the redo log and the caches are derived from it, unless mycnf sets them.
+        value: ''
+      - name: storage-class
+        description: Storage class of a new cluster's volumes. If empty, it is that of a profile or a copied spec, or else the default class.
+        value: ''
+      - name: profile
+        description: 'Partial specs for a new cluster, separated by commas: production, restricted, or keys of the ConfigMap tiphys-profiles.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: standby
@@ -162,6 +174,13 @@ spec:
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--like={{inputs.parameters.like}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--servers={{inputs.parameters.servers}}"
+          - "--mycnf={{inputs.parameters.mycnf}}"
+          - "--storage={{inputs.parameters.storage}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--storage-class={{inputs.parameters.storage-class}}"
+          - "--profile={{inputs.parameters.profile}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -335,6 +354,13 @@ spec:
           - name: timeout-seconds
           - name: like
           - name: dry-run
+          - name: servers
+          - name: mycnf
+          - name: storage
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
           - name: can-ask
             value: "false"
       outputs:
@@ -424,6 +450,10 @@ spec:
           - "--mycnf={{inputs.parameters.mycnf}}"
           - "--routers={{inputs.parameters.routers}}"
           - "--storage={{inputs.parameters.storage}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--storage-class={{inputs.parameters.storage-class}}"
+          - "--profile={{inputs.parameters.profile}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -609,6 +639,10 @@ spec:
           - name: mycnf
           - name: routers
           - name: storage
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
           - name: can-ask
             value: "false"
       outputs:
@@ -675,6 +709,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: size
+            description: CPU, memory, volume and buffer sizes of each server.
+            globalName: size
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/size
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -729,6 +769,10 @@ spec:
           - "--mycnf={{inputs.parameters.mycnf}}"
           - "--environment={{inputs.parameters.environment}}"
           - "--drills={{inputs.parameters.drills}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--storage-class={{inputs.parameters.storage-class}}"
+          - "--profile={{inputs.parameters.profile}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -906,6 +950,10 @@ spec:
           - name: mycnf
           - name: environment
           - name: drills
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
           - name: request
             value: ''
           - name: can-ask
@@ -962,6 +1010,10 @@ spec:
           - "--mycnf={{inputs.parameters.mycnf}}"
           - "--environment={{inputs.parameters.environment}}"
           - "--drills={{inputs.parameters.drills}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--storage-class={{inputs.parameters.storage-class}}"
+          - "--profile={{inputs.parameters.profile}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1139,6 +1191,10 @@ spec:
           - name: mycnf
           - name: environment
           - name: drills
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
           - name: request
             value: ''
           - name: can-ask
@@ -1193,6 +1249,11 @@ spec:
           - "--binlogs={{inputs.parameters.binlogs}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--join-guard={{inputs.parameters.join-guard}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--storage-class={{inputs.parameters.storage-class}}"
+          - "--profile={{inputs.parameters.profile}}"
+          - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1256,6 +1317,11 @@ spec:
           - name: binlogs
           - name: timeout-seconds
           - name: join-guard
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
+          - name: dry-run
           - name: request
             value: ''
           - name: can-ask
@@ -1310,6 +1376,18 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: size
+            description: CPU, memory, volume and buffer sizes of each server.
+            globalName: size
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/size
+          - name: manifest
+            description: After a dry run, the new InnoDBCluster as YAML.
+            globalName: manifest
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/manifest
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -1794,6 +1872,14 @@ spec:
                   value: "0"
                 - name: storage
                   value: '{{workflow.parameters.storage}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
             template: find-backup
         - - name: clone-backup
             arguments:
@@ -1824,6 +1910,14 @@ spec:
                   value: '{{workflow.parameters.environment}}'
                 - name: drills
                   value: '{{workflow.parameters.drills}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: clone-backup
@@ -1857,6 +1951,14 @@ spec:
                   value: '{{workflow.parameters.environment}}'
                 - name: drills
                   value: '{{workflow.parameters.drills}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: create-copy
@@ -1888,6 +1990,16 @@ spec:
                   value: '{{workflow.parameters.timeout-seconds}}'
                 - name: join-guard
                   value: keep
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: deploy-cluster
@@ -2356,6 +2468,20 @@ spec:
                   value: '{{workflow.parameters.like}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: servers
+                  value: '{{workflow.parameters.servers}}'
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
+                - name: storage
+                  value: '{{workflow.parameters.storage}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
                 - name: can-ask
                   value: "true"
             template: plan-standby

@@ -168,6 +168,18 @@ spec:
       - name: from-namespace
         description: Namespace of the cluster that was backed up. Without from-bucket, this selects the mirror that was pulled from that namespace, if there is one. Cannot be set through a webhook.
         value: ''
+      - name: cpu
+        description: CPU request of each server in a new cluster, such as 2 or 500m.
+        value: ''
+      - name: memory
+        description: Memory request and limit of each server in a new cluster, such as 4Gi. The buffer pool, the redo log and the caches are derived from it, unless mycnf sets them.
+        value: ''
+      - name: storage-class
+        description: Storage class of a new cluster's volumes. If empty, it is that of a profile or a copied spec, or else the default class.
+        value: ''
+      - name: profile
+        description: 'Partial specs for a new cluster, separated by commas: production, restricted, or keys of the ConfigMap tiphys-profiles.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: restore
@@ -248,6 +260,10 @@ spec:
           - "--mycnf={{inputs.parameters.mycnf}}"
           - "--routers={{inputs.parameters.routers}}"
           - "--storage={{inputs.parameters.storage}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--storage-class={{inputs.parameters.storage-class}}"
+          - "--profile={{inputs.parameters.profile}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -433,6 +449,10 @@ spec:
           - name: mycnf
           - name: routers
           - name: storage
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
           - name: can-ask
             value: "false"
       outputs:
@@ -499,6 +519,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: size
+            description: CPU, memory, volume and buffer sizes of each server.
+            globalName: size
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/size
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -553,6 +579,10 @@ spec:
           - "--mycnf={{inputs.parameters.mycnf}}"
           - "--environment={{inputs.parameters.environment}}"
           - "--drills={{inputs.parameters.drills}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--storage-class={{inputs.parameters.storage-class}}"
+          - "--profile={{inputs.parameters.profile}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -730,6 +760,10 @@ spec:
           - name: mycnf
           - name: environment
           - name: drills
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
           - name: request
             value: ''
           - name: can-ask
@@ -786,6 +820,10 @@ spec:
           - "--mycnf={{inputs.parameters.mycnf}}"
           - "--environment={{inputs.parameters.environment}}"
           - "--drills={{inputs.parameters.drills}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--storage-class={{inputs.parameters.storage-class}}"
+          - "--profile={{inputs.parameters.profile}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -963,6 +1001,10 @@ spec:
           - name: mycnf
           - name: environment
           - name: drills
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
           - name: request
             value: ''
           - name: can-ask
@@ -1017,6 +1059,11 @@ spec:
           - "--binlogs={{inputs.parameters.binlogs}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--join-guard={{inputs.parameters.join-guard}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--storage-class={{inputs.parameters.storage-class}}"
+          - "--profile={{inputs.parameters.profile}}"
+          - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1080,6 +1127,11 @@ spec:
           - name: binlogs
           - name: timeout-seconds
           - name: join-guard
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
+          - name: dry-run
           - name: request
             value: ''
           - name: can-ask
@@ -1134,6 +1186,18 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: size
+            description: CPU, memory, volume and buffer sizes of each server.
+            globalName: size
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/size
+          - name: manifest
+            description: After a dry run, the new InnoDBCluster as YAML.
+            globalName: manifest
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/manifest
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -1820,6 +1884,14 @@ spec:
                   value: '{{workflow.parameters.routers}}'
                 - name: storage
                   value: '{{workflow.parameters.storage}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
                 - name: can-ask
                   value: "true"
             template: find-backup
@@ -1852,6 +1924,14 @@ spec:
                   value: '{{workflow.parameters.environment}}'
                 - name: drills
                   value: '{{workflow.parameters.drills}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: clone-backup
@@ -1885,6 +1965,14 @@ spec:
                   value: '{{workflow.parameters.environment}}'
                 - name: drills
                   value: '{{workflow.parameters.drills}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: create-copy
@@ -1916,6 +2004,16 @@ spec:
                   value: '{{workflow.parameters.timeout-seconds}}'
                 - name: join-guard
                   value: '{{workflow.parameters.join-guard}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: deploy-cluster

@@ -27,7 +27,7 @@ from steps.backups.scratch.records import (
     load_record,
     now,
 )
-from steps.backups.scratch.spec import scratch_fields, source_from_backup
+from steps.backups.scratch.spec import scratch_fields, scratch_profiles, source_from_backup
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.owner import owner_of
@@ -40,7 +40,9 @@ from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import journal
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.operator.old_volumes import MOST_SERVERS
+from steps.cluster.operator.startup import StartupWatch, explaining_startup, release_unstarted
 from steps.cluster.resource import Cluster
+from steps.cluster.spec.build import with_layers
 from steps.cluster.spec.innodbcluster import (
     DRILLS_LABEL,
     ENVIRONMENT_LABEL,
@@ -53,10 +55,11 @@ from steps.cluster.spec.innodbcluster import (
     version_for,
 )
 from steps.cluster.spec.innodbcluster import SCRATCH_LABEL as LABEL
+from steps.cluster.spec.profiles import Profiles
 from steps.cluster.spec.quota import fit_quota
 from steps.cluster.spec.scratch_tls import add_certificates
 from steps.cluster.spec.source import SourceSpec
-from steps.cluster.waiting import wait_until
+from steps.cluster.waiting import ClusterSnapshot, wait_until
 from steps.core import polling
 from steps.core.declare import artifact, input_file, option, step, target_options
 from steps.core.errors import Refused, Temporary
@@ -110,14 +113,16 @@ def start_scratch(kube: Kube, request: VerificationRequest, workflow: str) -> Sc
     cluster = create_or_resume(kube, request, workflow)
     requested = str(cluster["metadata"]["annotations"][REQUESTED])
     credentials = root_credentials(kube, cluster)
-    snapshot = wait_until(
-        kube,
-        request.scratch,
-        credentials,
-        lambda current: current.missing(request.servers, 0),
-        what=f"scratch cluster {request.scratch}: {request.servers} members ONLINE",
-        deadline=polling.now() + request.timeout_seconds,
-    )
+    startup = StartupWatch(kube, request.scratch)
+
+    def unmet(current: ClusterSnapshot) -> str:
+        startup.check()
+        return current.missing(request.servers, 0)
+
+    goal = f"scratch cluster {request.scratch}: {request.servers} members ONLINE"
+    deadline = polling.now() + request.timeout_seconds
+    with explaining_startup(kube, request.scratch):
+        snapshot = wait_until(kube, request.scratch, credentials, unmet, what=goal, deadline=deadline)
     assert snapshot.topology.primary is not None
     version = snapshot.topology.primary.version
     for member in snapshot.topology.members:
@@ -164,6 +169,7 @@ def scratch_cluster(
     owner: Object | None,
     order: VerificationRequest,
     stored: SourceSpec | None = None,
+    profiles: Profiles | None = None,
 ) -> Cluster:
     """Build the InnoDBCluster resource for a scratch cluster.
 
@@ -172,13 +178,14 @@ def scratch_cluster(
         owner: Owner reference to the workflow, or None outside a workflow.
         stored: The spec to use if the source no longer exists.
     """
-    resource = new_cluster(
-        name, ClusterRequest(servers=order.servers, routers=0, environment="test", drills="forbidden")
-    )
+    request = ClusterRequest(servers=order.servers, routers=0, environment="test", drills="forbidden")
+    resource = new_cluster(name, request)
     version = version_for(order.server_version)
     resource["spec"].update({"version": version} if version else {})
-    if model := SourceSpec.of(Cluster({"metadata": {"name": order.cluster}, **source})) if source else stored:
-        resource["spec"].update(scratch_fields(model, name))
+    model = SourceSpec.of(Cluster({"metadata": {"name": order.cluster}, **source})) if source else stored
+    copied = scratch_fields(model, name) if model else {}
+    resource["spec"].update(copied)
+    resource = with_layers(resource, request, profiles or Profiles(), copied)
     if order.mode == "upgrade":
         resource["spec"]["version"] = version
     if order.mode == "script" and (mycnf := resource["spec"].get("mycnf")):
@@ -240,7 +247,7 @@ def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[
     stored = (
         None if source else source_from_backup(kube, order.cluster_spec, order.backup, authenticated=order.encrypted)
     )
-    resource = scratch_cluster(name, workflow, source, owner, order, stored)
+    resource = scratch_cluster(name, workflow, source, owner, order, stored, scratch_profiles(kube))
     secret = root_secret(name, new_password())
     add_certificates(resource, secret, kube.namespace)
     secret["metadata"]["labels"][LABEL] = workflow
@@ -271,6 +278,7 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
     if found is not None and not found.is_being_deleted:
         kube.delete(CLUSTERS, name, uid=found.uid)
         log("scratch-cluster-deletion-started", cluster=name)
+    retry_on_conflict(lambda: release_unstarted(kube, name), f"Scratch cluster {name} could not be released")
     # Wait for the server pods to stop before deleting their volumes, or the volumes would be recreated.
     for elapsed in polling.poll(math.inf, interval=0.5):
         if not (pods := kube.all("pods", f"{CLUSTER_LABEL}={name}")):

@@ -10,6 +10,7 @@ from steps.clients.mysql.option_file import read
 from steps.cluster.client import Kube
 from steps.cluster.spec.copy import spec_for
 from steps.cluster.spec.innodbcluster import RESERVED_VARIABLES
+from steps.cluster.spec.profiles import SCRATCH, Profiles, read_profiles
 from steps.cluster.spec.references import missing_objects
 from steps.cluster.spec.source import SourceSpec
 from steps.core.errors import BadParameters
@@ -41,8 +42,21 @@ copied either, because they could route the source's clients to the scratch clus
 def scratch_fields(source: SourceSpec, name: str) -> dict[str, Any]:
     """Return the spec fields that the scratch cluster `name` inherits from the source cluster."""
     spec = spec_for(source, name)[0]
-    fields = {field: spec[field] for field in COPIED_FIELDS if spec.get(field)}
-    if "metrics" in fields:  # Disable the ServiceMonitor, which would raise alerts about a temporary cluster.
+    return _isolated({field: spec[field] for field in COPIED_FIELDS if spec.get(field)})
+
+
+def scratch_profiles(kube: Kube) -> Profiles:
+    """Return the profiles `default` and `scratch`, with only the fields that a scratch cluster can inherit."""
+
+    def usable(spec: dict[str, Any]) -> dict[str, Any]:
+        return _isolated({field: spec[field] for field in COPIED_FIELDS if field in spec and field != "version"})
+
+    profiles = read_profiles(kube, SCRATCH, optional=True)
+    return Profiles(usable(profiles.default), [usable(each) for each in profiles.named])
+
+
+def _isolated(fields: dict[str, Any]) -> dict[str, Any]:
+    if fields.get("metrics"):  # Disable the ServiceMonitor, which would raise alerts about a temporary cluster.
         fields["metrics"]["monitor"] = False
     if keyring := fields.get("keyring"):
         # Loading a dump creates encryption keys, so use a temporary keyring instead of the source cluster's.

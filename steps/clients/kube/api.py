@@ -127,11 +127,16 @@ class KubeApi:
         response = self._call("POST", self.path("selfsubjectaccessreviews"), action, body=review)
         return bool((response.get("status") or {}).get("allowed"))
 
-    def create(self, resource: str, obj: Object, *, dry_run: bool = False) -> Object:
-        """Create an object in this client's namespace and return it. Raise `Conflict` if the name is taken."""
+    def create(self, resource: str, obj: Object, *, dry_run: bool = False, strict: bool = False) -> Object:
+        """Create an object in this client's namespace and return it. Raise `Conflict` if the name is taken.
+
+        Args:
+            strict: Raise `Invalid` for an unknown field, which the API server would otherwise drop.
+        """
         name = obj["metadata"].get("name") or obj["metadata"].get("generateName")
         action = f"create {resource}/{name} in namespace {self.namespace}"
-        return self._call("POST", self.path(resource), action, query={"dryRun": "All"} if dry_run else None, body=obj)
+        query = without_empty(dryRun="All" if dry_run else "", fieldValidation="Strict" if strict else "")
+        return self._call("POST", self.path(resource), action, query=query or None, body=obj)
 
     def patch(
         self,

@@ -67,7 +67,7 @@ def why_not_ready(pod: Object) -> str:
     scheduled = conditions(pod).get("PodScheduled", {})
     if scheduled.get("status") == "False":
         return f"is not scheduled: {scheduled.get('message') or scheduled.get('reason')}"
-    containers = _containers(status)
+    containers = container_statuses(status)
     for container in containers:
         state = container.get("state") or {}
         if (waiting := state.get("waiting")) and waiting.get("reason") != "PodInitializing":
@@ -85,7 +85,7 @@ def backoff_reason(pod: Object) -> str:
     """If a container of the pod is in back-off, describe it and its last exit. Otherwise return an empty string."""
     if is_ready(pod) or is_terminating(pod):
         return ""
-    for container in _containers(pod.get("status", {})):
+    for container in container_statuses(pod.get("status", {})):
         waiting = (container.get("state") or {}).get("waiting") or {}
         if not str(waiting.get("reason") or "").endswith("BackOff"):
             continue
@@ -106,14 +106,14 @@ def backoff_reason(pod: Object) -> str:
 
 def last_change(pod: Object, container: str) -> datetime | None:
     """Return when a container last started or terminated, or None if the kubelet has not reported it."""
-    status = next((c for c in _containers(pod.get("status", {})) if c["name"] == container), {})
+    status = next((c for c in container_statuses(pod.get("status", {})) if c["name"] == container), {})
     states = [status.get("state") or {}, status.get("lastState") or {}]
     times = [(states[0].get("running") or {}).get("startedAt")]
     times += [(state.get("terminated") or {}).get("finishedAt") for state in states]
     return max((datetime.fromisoformat(time) for time in times if time), default=None)
 
 
-def _containers(status: Object) -> list[Object]:
+def container_statuses(status: Object) -> list[Object]:
     return [*(status.get("initContainerStatuses") or []), *(status.get("containerStatuses") or [])]
 
 

@@ -14,3 +14,8 @@ def amount(quantity: object) -> Decimal:
     text = str(quantity or 0)
     number = re.sub(r"[A-Za-z]+$", "", text)
     return Decimal(number) * _FACTORS[text[len(number) :]]
+
+
+def is_quantity(value: object) -> bool:
+    found = re.fullmatch(r"(?:\d+\.?\d*|\.\d+)(?:[eE]\d{1,2}|([A-Za-z]*))", str(value), re.ASCII)
+    return found is not None and (found[1] or "") in _FACTORS

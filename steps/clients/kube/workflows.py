@@ -207,3 +207,12 @@ def _outputs(node: Object, values: Mapping[str, str]) -> Object:
             parameter = {**{key: item for key, item in parameter.items() if key != "valueFrom"}, "value": value}
         supplied.append(parameter)
     return {"outputs": {**outputs, "parameters": supplied}}
+
+
+def arguments_of(run: Mapping[str, Any]) -> dict[str, str]:
+    parameters = ((run.get("spec") or {}).get("arguments") or {}).get("parameters") or []
+    return {parameter["name"]: str(parameter.get("value", "")) for parameter in parameters}
+
+
+def template_of(run: Object) -> str:
+    return str(((run.get("spec") or {}).get("workflowTemplateRef") or {}).get("name") or "")

@@ -184,6 +184,12 @@ def same_value(one: str, other: str) -> bool:
     return _normalized(one) == _normalized(other)
 
 
+def number_of(value: str) -> int:
+    """Return a whole number or a size, such as ``128M``, as an integer. Return 0 for any other value."""
+    text = _normalized(value)
+    return int(text) if text.isdecimal() else 0
+
+
 def _normalized(value: str) -> str:
     text = re.sub(r"^utf8(?=_|$)", "utf8mb3", value.strip().lower())  # The server reports utf8 as utf8mb3.
     if size := _SIZE.fullmatch(text):

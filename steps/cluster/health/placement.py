@@ -60,6 +60,7 @@ class Placement:
         cordoned: Cordoned nodes that run a server or have a drill's annotation, or None if nodes could not be read.
         read_error: Reason why budgets or nodes could not be read.
         at: Time when the objects were read.
+        zones: The zone of each node, as far as it is known.
     """
 
     servers: Sequence[Object]
@@ -69,6 +70,7 @@ class Placement:
     cordoned: Mapping[str, Cordon | None] | None = field(default_factory=dict)
     read_error: str = ""
     at: datetime = field(default_factory=lambda: datetime.now(UTC))
+    zones: Mapping[str, str] = field(default_factory=dict)
 
 
 def judge_spread(placement: Placement, topology: Topology) -> list[Finding]:

@@ -15,6 +15,8 @@ from steps.cluster.health.placement import Note, Placement
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.operator.names import config_map
 from steps.cluster.resource import Cluster
+from steps.cluster.spec.innodbcluster import ZONE_LABEL
+from steps.core.documents import lookup
 from steps.core.errors import StepError
 
 
@@ -48,6 +50,7 @@ def read_placement(kube: Kube, cluster: Cluster, servers: Sequence[Object], rout
         notes=_notes(kube, cluster, nodes or []),
         cordoned=relevant,
         read_error=read_error,
+        zones={name_of(node): zone for node in nodes or () if (zone := lookup(node, "metadata", "labels", ZONE_LABEL))},
     )
 
 

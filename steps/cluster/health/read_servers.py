@@ -54,6 +54,7 @@ def read_server(connection: Connection, pod: str) -> Server:
     settings = {str(name): str(value) for name, value in query(connection, SETTINGS_SQL)}
     settings |= native_password_setting(connection)
     recovery = read_recovery(connection)
+    data_bytes = int(query(connection, STORED_SQL)[0][0])
     return Server(
         pod=pod,
         at=datetime.now(UTC),
@@ -65,7 +66,8 @@ def read_server(connection: Connection, pod: str) -> Server:
         clock=clock,
         clock_error=error,
         apply_seconds=max(0.0, float(query(connection, APPLYING_SQL)[0][0])),
-        stored_bytes=_stored(connection, settings),
+        stored_bytes=data_bytes + _log_bytes(connection, settings),
+        data_bytes=data_bytes,
         recovering=bool(query(connection, RECOVERING_SQL)[0][0]),
         unfinished_recovery=recovery.backup if recovery and not recovery.done else "",
         recovery_channel=has_channel(connection),
@@ -90,8 +92,8 @@ def _clock(connection: Connection) -> tuple[float, float]:
     return (server_time - sent - round_trip / 2).total_seconds(), round_trip.total_seconds() / 2
 
 
-def _stored(connection: Connection, settings: Mapping[str, str]) -> int:
-    stored = int(query(connection, STORED_SQL)[0][0]) + int(settings.get("innodb_redo_log_capacity") or 0)
+def _log_bytes(connection: Connection, settings: Mapping[str, str]) -> int:
+    stored = int(settings.get("innodb_redo_log_capacity") or 0)
     if settings.get("log_bin") == "ON":
         stored += sum(int(row[1]) for row in query(connection, "SHOW BINARY LOGS"))
     return stored

@@ -40,6 +40,7 @@ class Server:
         recovery_channel: Whether the replication channel for recoveries exists.
         prepared_xa: XIDs of all prepared XA transactions, if any of these transactions is old.
         is_full: Whether `error` is error 1040, Too many connections.
+        data_bytes: Size of the tablespaces.
     """
 
     pod: str
@@ -59,6 +60,7 @@ class Server:
     prepared_xa: tuple[str, ...] = ()
     is_full: bool = False
     components: tuple[str, ...] = ()
+    data_bytes: int = 0
 
     @property
     def connections_used(self) -> float:

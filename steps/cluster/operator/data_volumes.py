@@ -7,6 +7,7 @@ import re
 from steps.clients.kube.api import Object
 from steps.cluster.operator.names import data_claim
 from steps.cluster.resource import Cluster
+from steps.core.documents import lookup
 
 DATA_DIRECTORY = "/var/lib/mysql"
 _SPEC_FIELD = "datadirVolumeClaimTemplate"
@@ -25,6 +26,17 @@ def size_request(size: str) -> Object:
 def size_in_spec(cluster: Cluster) -> str:
     """Return the size in an InnoDBCluster's spec, or an empty string. The operator reads it only at creation."""
     return requested_size(cluster.spec.get(_SPEC_FIELD) or {})
+
+
+def class_in_spec(cluster: Cluster) -> str:
+    """Return the storage class in an InnoDBCluster's spec, or an empty string if it names none."""
+    return str(lookup(cluster.spec, _SPEC_FIELD, "storageClassName") or "")
+
+
+def working_classes(claims: list[Object]) -> list[str]:
+    """Return the storage classes of the claims that have a volume."""
+    classes = {lookup(claim, "spec", "storageClassName") for claim in claims if lookup(claim, "spec", "volumeName")}
+    return sorted(filter(None, classes))
 
 
 def spec_with_size(size: str) -> Object:

@@ -10,11 +10,12 @@ import re
 from typing import Any
 
 from steps.clients.kube.api import Object
-from steps.clients.mysql.option_file import loose_settings, merge_settings, read, settings_of
+from steps.clients.mysql.option_file import read, settings_of
 from steps.cluster.client import CLUSTER_LABEL
 from steps.cluster.policy.production import is_production
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest, new_cluster
+from steps.cluster.spec.merge import merge_mycnf
 from steps.cluster.spec.source import SourceSpec
 from steps.core.documents import lookup, walk
 
@@ -74,9 +75,7 @@ def copy_of(source: SourceSpec, name: str, request: ClusterRequest, settings: st
     claim = spec.setdefault("datadirVolumeClaimTemplate", plain["datadirVolumeClaimTemplate"])
     claim.setdefault("resources", {}).setdefault("requests", {})["storage"] = request.storage
     if settings:
-        base = spec.get("mycnf", "")
-        base = base if "[mysqld]" in base else f"[mysqld]\n{base}"
-        spec["mycnf"] = merge_settings(base, settings_of(settings), loose=loose_settings(settings))
+        spec["mycnf"] = merge_mycnf(spec.get("mycnf") or "[mysqld]\n", settings)
     resource["spec"] = spec
     environment = request.labels.get(ENVIRONMENT_LABEL, source.environment)
     production = any(is_production({ENVIRONMENT_LABEL: each}) for each in (environment, source.environment))

@@ -106,7 +106,7 @@ def announce(cluster: Cluster, spec: Mapping[str, Any], advice: str = "") -> str
         warning += f" Replace {_HIDDEN} with the real value."
     warning = " ".join(warning.split())
     patch = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "metadata": {"name": name}, "spec": spec}
-    manifest, values = _as_yaml(patch), _as_yaml(chart_values(spec))
+    manifest, values = as_yaml(patch), as_yaml(chart_values(spec))
     log("git-change-needed", message=warning, patch=manifest, values=values)
     lines = textwrap.wrap(warning, WIDTH, break_on_hyphens=False)
     lines += ["As a patch for the manifest:", textwrap.indent(manifest, "  ")]
@@ -132,7 +132,7 @@ def chart_values(spec: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in values.items() if value is not None}
 
 
-def _as_yaml(document: Mapping[str, Any]) -> str:
+def as_yaml(document: Mapping[str, Any]) -> str:
     import yaml
 
     class Dumper(yaml.SafeDumper):

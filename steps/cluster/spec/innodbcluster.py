@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps.clients.kube.api import Object
-from steps.clients.mysql.option_file import canonical_text
+from steps.clients.mysql.option_file import canonical_text, settings_of
 from steps.cluster.client import CLUSTER_LABEL
 from steps.cluster.config.settings_text import EXAMPLE, parse_settings
 from steps.cluster.policy.declaration import JOIN_GUARD
@@ -23,6 +23,8 @@ BACKUPS_LABEL = "tiphys.dev/backups"
 BINLOGS_LABEL = "tiphys.dev/binlogs"
 """If this label is "on", every transaction is archived for point-in-time recovery."""
 GAME_DAY_LABEL = "tiphys.dev/game-day"
+
+ZONE_LABEL = "topology.kubernetes.io/zone"
 
 SCRATCH_LABEL = "tiphys.dev/scratch"
 """Label of a temporary cluster. Its value is the name of the workflow that created the cluster and will delete it."""
@@ -58,6 +60,7 @@ class ClusterRequest:
         backups: "on", "off" or "keep".
         binlogs: "on", "off" or "keep".
         join_guard: "on", "off" or "keep".
+        profile: Names of profiles, separated by commas. Only `build_cluster` applies it and the three fields before it.
     """
 
     servers: int
@@ -70,6 +73,10 @@ class ClusterRequest:
     backups: str = KEEP
     binlogs: str = KEEP
     join_guard: str = KEEP
+    cpu: str = ""
+    memory: str = ""
+    storage_class: str = ""
+    profile: str = ""
 
     @property
     def labels(self) -> dict[str, str]:
@@ -187,12 +194,12 @@ def drills_of(cluster: Cluster) -> str:
 
 
 def _anti_affinity(cluster: str, component: str) -> dict[str, Any]:
-    """Return a pod spec that spreads a cluster's pods across nodes if possible."""
-    term = {
-        "labelSelector": {"matchLabels": {CLUSTER_LABEL: cluster, "component": component}},
-        "topologyKey": "kubernetes.io/hostname",
-    }
-    preferred = [{"weight": 100, "podAffinityTerm": term}]
+    """Return a pod spec that spreads a cluster's pods across nodes and zones if possible."""
+
+    def term(key: str) -> dict[str, Any]:
+        return {"labelSelector": {"matchLabels": {CLUSTER_LABEL: cluster, "component": component}}, "topologyKey": key}
+
+    preferred = [{"weight": 100, "podAffinityTerm": term(key)} for key in ("kubernetes.io/hostname", ZONE_LABEL)]
     return {"affinity": {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}}
 
 
@@ -233,7 +240,7 @@ def compare(cluster: Cluster, request: ClusterRequest) -> Difference:
             f"{name} runs version {spec.get('version') or '(operator default)'}, but {request.version} was "
             "requested. Omit version here, and run upgrade-cluster to change it"
         )
-    if request.mycnf and my_cnf(request.mycnf) != spec.get("mycnf"):
+    if not has_settings(cluster, request.mycnf):
         refusals.append(
             f"{name} was created with different server settings, and the operator ignores changes to spec.mycnf. "
             "Omit mycnf here, and run set-config with settings=..."
@@ -247,6 +254,11 @@ def compare(cluster: Cluster, request: ClusterRequest) -> Difference:
     if changed:
         patch["metadata"] = {"labels": changed}
     return Difference(patch, refusals, notes)
+
+
+def has_settings(cluster: Cluster, settings: str) -> bool:
+    """Return whether a cluster's spec has the settings of a `mycnf` parameter. It may also have derived ones."""
+    return not settings or settings_of(my_cnf(settings)).items() <= settings_of(cluster.mycnf).items()
 
 
 def even_count_warning(servers: int) -> str:

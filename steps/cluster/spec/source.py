@@ -96,7 +96,7 @@ class SourceSpec:
     @classmethod
     def parse(cls, document: Any, backup: str) -> SourceSpec:
         """Parse the spec that is stored in a backup. Raise BadParameters if it is malformed."""
-        if problem := next(_problems(document), ""):
+        if problem := next(invalid_paths(document), ""):
             raise BadParameters(
                 f"The InnoDBCluster spec in backup {backup} is damaged: {problem} has an invalid value. Use a "
                 "different backup, set like to the name of an existing cluster, or omit like."
@@ -110,7 +110,7 @@ class SourceSpec:
         )
 
 
-def _problems(document: Any) -> Iterator[str]:
+def invalid_paths(document: Any) -> Iterator[str]:
     """Yield the path of each invalid value in a spec that was read from a backup."""
     if not isinstance(lookup(document, "spec"), dict):
         yield "spec"

@@ -26,6 +26,7 @@ from steps.cluster.health.read_facts import REGISTRATION_SECONDS, read_facts_of_
 from steps.cluster.health.read_kube import read_config, read_placement
 from steps.cluster.health.read_servers import read_servers
 from steps.cluster.health.read_volumes import read_volumes
+from steps.cluster.health.sizes import suggest_sizes
 from steps.cluster.login import find_login
 from steps.cluster.migration.status import check_move
 from steps.cluster.policy.declared import read_declarations
@@ -85,11 +86,13 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
     facts = read_facts_of_snapshot(kube, snapshot, credentials, timeout=timeout, with_errant=False)
     diagnosis = diagnose(kube, snapshot, login, timeout)
     latest = [] if isinstance(backups, str) else backups.of(cluster, kube.namespace)
+    placement = read_placement(kube, snapshot.cluster, snapshot.servers, snapshot.routers)
     return Inspection(
         facts=replace(facts, errant=diagnosis.errant),
         diagnosis=diagnosis,
         servers=servers,
-        placement=read_placement(kube, snapshot.cluster, snapshot.servers, snapshot.routers),
+        placement=placement,
+        sizes=suggest_sizes(resource, placement, servers),
         volumes=with_remedies(kube, resource, credentials, read_volumes(kube, snapshot.servers, servers)),
         mycnf=snapshot.cluster.mycnf,
         config=config,

@@ -56,6 +56,7 @@ class Inspection:
     replicas: Sequence[Finding] = ()
     mirrors: Sequence[Finding] = ()
     standby: Sequence[Finding] = ()
+    sizes: Sequence[Finding] = ()
 
 
 BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
@@ -109,6 +110,7 @@ DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
     "clocks": lambda inspection: servers.judge_clocks(inspection.servers),
     "storage": lambda inspection: storage.judge_storage(inspection.volumes),
     "spread": lambda inspection: placement.judge_spread(inspection.placement, inspection.facts.topology),
+    "sizes": lambda inspection: list(inspection.sizes),
     "cordoned nodes": lambda inspection: placement.judge_cordons(inspection.placement),
     "disruption budget": lambda inspection: placement.judge_budget(inspection.placement, inspection.facts.topology),
     "role labels": lambda inspection: placement.judge_labels(inspection.placement, inspection.facts.topology),

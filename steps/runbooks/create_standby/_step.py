@@ -1,9 +1,13 @@
 """The steps of `create-standby`. For a new cluster, the steps of `restore` run between them."""
 
 import time
+from contextlib import closing
 from dataclasses import dataclass, replace
 
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.source import S3Source
 from steps.backups.like import like as like_option
+from steps.backups.like import read_source, sized_like
 from steps.clients.kube.pods import is_ready
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import query
@@ -17,9 +21,14 @@ from steps.cluster.health.finding import CRITICAL, OK, advice_of, health
 from steps.cluster.options import dry_run as dry_run_option
 from steps.cluster.policy.protection import asks_for_approval
 from steps.cluster.resource import Cluster
+from steps.cluster.spec import options as spec_options
+from steps.cluster.spec.build import describe_size
+from steps.cluster.spec.creation import preview_cluster
+from steps.cluster.spec.innodbcluster import SETTINGS
 from steps.core.advice import offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import FoundCritical, Refused, Temporary, TimedOut
+from steps.core.log import log
 from steps.core.polling import poll
 from steps.core.report.text import DRY_RUN, format_duration, join_names, numbered, sentence
 from steps.orchestration._standby.exemptions import Exemptions
@@ -34,6 +43,13 @@ from steps.runbooks.create_standby._start import find_start
 class PlanOptions(StandbyOptions):
     like: str | None = option_field(like_option)
     dry_run: bool = option_field(dry_run_option)
+    servers: int = option_field(spec_options.servers)
+    mycnf: str | None = option_field(type=SETTINGS, default=None, help="Server settings of a new cluster.")
+    storage: str = option_field(spec_options.storage)
+    cpu: str | None = option_field(spec_options.cpu)
+    memory: str | None = option_field(spec_options.memory)
+    storage_class: str | None = option_field(spec_options.storage_class)
+    profile: str | None = option_field(spec_options.profile)
 
 
 @dataclass(frozen=True)
@@ -54,7 +70,8 @@ class StandbyOutputs:
 @step("plan-standby", "preflight")
 def plan_standby(options: PlanOptions) -> PlanOutputs:
     """Choose the backup and the binlog history, or check that an existing cluster can follow. Nothing is changed."""
-    start = find_start(client.connect(options.namespace), options)
+    kube = client.connect(options.namespace)
+    start = find_start(kube, options)
     heading = ""
     if options.dry_run:
         heading = DRY_RUN
@@ -67,8 +84,21 @@ def plan_standby(options: PlanOptions) -> PlanOutputs:
         f"keep applications from writing, and follow the history {start.role.history}{delay}",
         *([f"ignore the transactions {options.skip_gtid}"] if options.skip_gtid else []),
     ]
+    if heading and kube.find_cluster(options.cluster) is None:
+        actions.insert(1, f"size of each server: {describe_size(_new_cluster(kube, options, start.backup))}")
+    elif not start.backup and (options.cpu or options.memory or options.storage_class or options.profile):
+        log("warning-given", message="cpu, memory, storage-class and profile apply only to a new cluster.")
     summary = "\n".join([f"{heading} On cluster {options.cluster} this would:".lstrip(), *numbered(actions)])
     return PlanOutputs(not heading, bool(start.backup) and not heading, start.backup, summary)
+
+
+def _new_cluster(kube: Kube, options: PlanOptions, backup: str) -> Cluster:
+    request = spec_options.request_of(options)
+    if not options.like:
+        return preview_cluster(kube, options.cluster, request, None)
+    with closing(options.location(options.namespace).open(4)) as bucket:
+        source = read_source(kube, options.like, S3Source(bucket, backup_prefix(backup)), backup)
+    return preview_cluster(kube, options.cluster, replace(sized_like(source, request), routers=options.routers), source)
 
 
 @step(CREATE)

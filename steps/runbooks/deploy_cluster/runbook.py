@@ -6,8 +6,12 @@ RUNBOOK = Declaration(
     name="deploy-cluster",
     changes=("size", "version", "settings"),
     disruptions={"deploy-cluster": Disruption.CREATE},
+    dry_run="Checks the profile and the namespace's limits, and shows the InnoDBCluster.",
     # `mycnf` could disable authentication, and the labels control drills, approvals and backups.
-    webhook=("cluster", "servers", "routers", "version", "storage", "timeout-seconds"),
+    webhook=(
+        *("cluster", "servers", "routers", "version", "storage", "timeout-seconds"),
+        *("cpu", "memory", "storage-class", "profile", "dry-run"),
+    ),
 )
 
 STEPS = {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 import click
@@ -12,21 +12,27 @@ import click
 from steps.backups.loading import stored_request
 from steps.clients.kube.errors import Conflict
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials
-from steps.cluster import tls
-from steps.cluster.client import CLUSTERS, Kube
+from steps.cluster import options as shared
+from steps.cluster.client import Kube
 from steps.cluster.cluster_set import cluster_set_of
 from steps.cluster.operator.accounts import revoke_foreign_access
+from steps.cluster.operator.data_volumes import class_in_spec
 from steps.cluster.operator.old_volumes import OldVolumes, claim_of, describe_old_data, leftover_claims, unused_claims
 from steps.cluster.operator.rejection import rejection_error
+from steps.cluster.operator.resources import spec_resources
+from steps.cluster.operator.startup import StartupWatch, explaining_startup
 from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.resource import Cluster
 from steps.cluster.spec import gitops
-from steps.cluster.spec.copy import copy_of
+from steps.cluster.spec import options as spec_options
+from steps.cluster.spec.amounts import differences, parse_cpu, parse_memory, resized
+from steps.cluster.spec.build import describe_size
+from steps.cluster.spec.containers import server_memory
+from steps.cluster.spec.creation import create_cluster, creation_warnings, plan_cluster
 from steps.cluster.spec.innodbcluster import (
     CREATED_BY_ANNOTATION,
     KEEP,
-    QUANTITY,
     SETTINGS,
     VERSION,
     ClusterRequest,
@@ -34,13 +40,8 @@ from steps.cluster.spec.innodbcluster import (
     compare,
     drills_of,
     even_count_warning,
-    my_cnf,
-    new_cluster,
-    new_password,
-    root_secret,
-    secret_name,
 )
-from steps.cluster.spec.quota import fit_quota
+from steps.cluster.spec.secrets import without_secrets
 from steps.cluster.waiting import (
     OPERATOR_SECONDS,
     ClusterRejected,
@@ -64,9 +65,7 @@ _EFFECTS = {"created": "was created", "changed": "was changed", "unchanged": "ne
 
 @dataclass(frozen=True, kw_only=True)
 class DeployOptions(TargetOptions):
-    servers: int = option_field(
-        type=click.IntRange(1, 9), default=3, help="Number of MySQL servers. An odd number is recommended."
-    )
+    servers: int = option_field(spec_options.servers)
     routers: int = option_field(
         type=click.IntRange(0, 9), default=2, help="Number of MySQL Routers, which clients connect to."
     )
@@ -82,7 +81,7 @@ class DeployOptions(TargetOptions):
         help="Server settings of a new cluster, as name=value pairs separated by semicolons. If empty, the "
         "defaults apply.",
     )
-    storage: str = option_field(type=QUANTITY, default="5Gi", help="Volume size of each server in a new cluster.")
+    storage: str = option_field(spec_options.storage)
     environment: str = option_field(
         type=click.Choice(["test", "production", KEEP]),
         default=KEEP,
@@ -118,10 +117,14 @@ class DeployOptions(TargetOptions):
         help="Whether members that rejoin are protected from a MySQL bug that makes them diverge. With keep, an "
         "existing cluster keeps its setting, and a new cluster is guarded.",
     )
+    cpu: str | None = option_field(spec_options.cpu)
+    memory: str | None = option_field(spec_options.memory)
+    storage_class: str | None = option_field(spec_options.storage_class)
+    profile: str | None = option_field(spec_options.profile)
+    dry_run: bool = option_field(shared.dry_run)
 
     def request(self) -> ClusterRequest:
-        values = {each.name: getattr(self, each.name) for each in fields(ClusterRequest)}
-        return ClusterRequest(**{name: value for name, value in values.items() if value is not None})
+        return spec_options.request_of(self)
 
 
 @dataclass(frozen=True)
@@ -140,6 +143,8 @@ class DeployClusterOutputs:
         is_global=True,
     )
     git_change: str = parameter(gitops.OUTPUT_HELP, is_global=True, default="")
+    size: str = parameter(spec_options.SIZE_HELP, is_global=True, default="")
+    manifest: str = parameter("After a dry run, the new InnoDBCluster as YAML.", is_global=True, default="")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -150,6 +155,7 @@ class _Found:
     deadline: float
     request: ClusterRequest
     existing: Cluster | None
+    planned: Cluster | None
     earlier: Earlier | None
     leftover: Sequence[str]
     patch: dict[str, Any]
@@ -190,12 +196,18 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
                 "that data, deploy as many servers as the earlier cluster had."
             )
         patch: dict[str, Any] = {}
+        planned = None
         if existing:
             patch = _allowed_difference(kube, existing, request, earlier).patch
             actions = _describe_patch(patch)
+            if request.profile and not _is_created_by_this_run(existing):
+                warnings.append(f"{cluster} exists, and a profile applies only to a new cluster")
         else:
-            _valid_new_cluster(kube, cluster, request, earlier)
+            planned = _valid_new_cluster(kube, cluster, request, earlier)
+            if not self._is_part_of_restore:  # A restore has given these warnings.
+                warnings += creation_warnings(kube, planned)
             actions = [f"create {cluster} with servers={servers} and routers={request.routers}"]
+            actions += [f"size of each server: {describe_size(planned)}"]
             actions += [f"reuse the data of PVC {claim}" for claim in leftover]
             actions += [f"ignore the data of PVC {claim}" for claim in unused]
         # In a restore, the approved plan is that of the restore, which includes its new cluster.
@@ -206,11 +218,13 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             deadline=started + self.options.timeout_seconds,
             request=request,
             existing=existing,
+            planned=planned,
             earlier=earlier,
             leftover=leftover,
             patch=patch,
         )
-        return Plan(found=found, actions=actions, scope=scope, warnings=list(filter(None, warnings)))
+        details = ["", _manifest(planned, kube.namespace)] if planned and self.dry_run else []
+        return Plan(found=found, actions=actions, scope=scope, warnings=list(filter(None, warnings)), details=details)
 
     def apply(self, found: _Found) -> None:
         kube, cluster = self.kube, self.cluster
@@ -220,14 +234,17 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         self.result = replace(self.result, change=change, git_change=git_change)
         # `resource` is first read here, because a new cluster did not exist before.
         old = self.old = OldVolumes.of(kube, self.resource, self.credentials, servers)
+        startup = StartupWatch(kube, cluster)
 
         def unmet(snapshot: ClusterSnapshot) -> str:
+            startup.check()
             missing = snapshot.missing(servers, routers)
             return "; ".join(filter(None, [old.adopt(snapshot), missing]))
 
         goal = f"{cluster}: {servers} members ONLINE, {routers} Routers ready"
         try:
-            self.ready = wait_until(kube, cluster, self.credentials, unmet, what=goal, deadline=found.deadline)
+            with explaining_startup(kube, cluster):
+                self.ready = wait_until(kube, cluster, self.credentials, unmet, what=goal, deadline=found.deadline)
         except ClusterRejected as error:
             raise rejection_error(kube, self.resource) from error
         if self.ready.pending.reasons():  # A member is ONLINE before the operator has added it to the metadata.
@@ -249,6 +266,8 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             revoke_foreign_access(self.kube, self.cluster, primary.address, self.credentials)
         size = f"{counted(found.request.servers, 'server')} and {counted(found.request.routers, 'Router')}"
         summary = f"The cluster {self.cluster} {_EFFECTS[self.result.change]}, and is ready with {size}."
+        if server_memory(self.resource.spec):
+            summary += f" Each server has: {describe_size(self.resource)}."
         if used := found.leftover or [claim_of(pod) for pod in self.old.adopted]:
             summary += f" {sentence(describe_old_data(self.cluster, used))}"
         self.result = replace(
@@ -259,10 +278,15 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             router_address=self.address if found.request.routers else "",
             seconds=round(now() - found.started, 3),
             summary=summary,
+            size=describe_size(self.resource),
         )
 
     def outputs(self, summary: str, found: _Found | None) -> DeployClusterOutputs:
-        return replace(self.result, summary=summary or self.result.summary)
+        result = replace(self.result, summary=summary or self.result.summary)
+        if self.dry_run and found and found.planned:
+            manifest = _manifest(found.planned, self.options.namespace)
+            return replace(result, size=describe_size(found.planned), manifest=manifest)
+        return result
 
 
 @step(RUNBOOK.name, "change")
@@ -289,13 +313,8 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest, earlier:
     if existing is None:
         # Validate before creating anything, so that a refused request does not leave a Secret behind.
         resource = _valid_new_cluster(kube, cluster, request, earlier)
-        if run := os.environ.get("TIPHYS_WORKFLOW"):
-            resource["metadata"].setdefault("annotations", {})[CREATED_BY_ANNOTATION] = run
-        if kube.find("secrets", resource.root_secret) is None:
-            kube.create("secrets", root_secret(cluster, new_password()))
-            log("secret-created", secret=secret_name(cluster))
         try:
-            kube.create(CLUSTERS, resource)
+            create_cluster(kube, resource)
         except Conflict:
             return create_or_update(kube, cluster, request, earlier)  # Another client has just created the cluster.
         log("cluster-created", cluster=cluster, servers=request.servers, routers=request.routers)
@@ -327,15 +346,38 @@ def _guarded_if_new(kube: Kube, cluster: str, existing: Cluster | None, request:
 
 
 def _valid_new_cluster(kube: Kube, cluster: str, request: ClusterRequest, earlier: Earlier | None) -> Cluster:
-    source = earlier.source if earlier else None
-    resource = copy_of(source, cluster, request, my_cnf(request.mycnf)) if source else new_cluster(cluster, request)
+    resource = plan_cluster(kube, cluster, request, earlier.source if earlier else None)
     if earlier:
         earlier.complete_resource(resource, request)
     stored_request.mark_new_cluster(resource)
-    # Refuse the request if Tiphys would be unable to verify the new cluster's TLS certificate.
-    tls.trust_for(kube, resource)
-    fit_quota(kube, resource)
     return resource
+
+
+def _manifest(resource: Cluster, namespace: str) -> str:
+    """Return a planned InnoDBCluster as YAML, without the inline values that may be secret."""
+    spec, withheld = without_secrets(resource.spec)
+    lines = [f"# The Secret {resource.root_secret} must have rootUser, rootHost and rootPassword."]
+    lines += [f"# Omitted, because it may be secret: {path}" for path in withheld]
+    document = {**resource, "metadata": {**resource["metadata"], "namespace": namespace}, "spec": spec}
+    return "\n".join([*lines, gitops.as_yaml(document), ""])
+
+
+def _size_refusals(existing: Cluster, request: ClusterRequest) -> list[str]:
+    """Return a refusal for each requested resource that an existing cluster does not have."""
+    cpu = request.cpu and parse_cpu(request.cpu)
+    memory = request.memory and parse_memory(request.memory)
+    refusals = []
+    if changes := differences(spec_resources(existing), resized({}, {}, cpu, memory)):
+        refusals.append(
+            f"{existing.name} has other resources ({', '.join(changes)}). Omit cpu and memory here, and run "
+            "set-resources to change them"
+        )
+    if request.storage_class and request.storage_class != class_in_spec(existing):
+        refusals.append(
+            f"{existing.name} was not created with storage-class={request.storage_class}, and a volume cannot change "
+            "its class. Omit storage-class, or restore a backup into a new cluster"
+        )
+    return refusals
 
 
 def _allowed_difference(kube: Kube, existing: Cluster, request: ClusterRequest, earlier: Earlier | None) -> Difference:
@@ -346,8 +388,8 @@ def _allowed_difference(kube: Kube, existing: Cluster, request: ClusterRequest, 
     if is_rejected(existing) and not kube.servers(existing.name):
         raise rejection_error(kube, existing)
     difference = compare(existing, request)
-    if difference.refusals:
-        raise Refused(". ".join(difference.refusals) + ". Nothing was changed.")
+    if refusals := [*difference.refusals, *_size_refusals(existing, request)]:
+        raise Refused(". ".join(refusals) + ". Nothing was changed.")
     if earlier:
         earlier.add_settings(difference.patch)
     return difference

@@ -26,13 +26,13 @@ from steps.backups.recovery.uncertain_accounts import LiveValue
 from steps.clients.kube.api import Object
 from steps.clients.mysql.option_file import same_value, settings_of
 from steps.clients.mysql.prepared_xa import announce_prepared
-from steps.cluster import client, tls
+from steps.cluster import client
 from steps.cluster.resource import Cluster
 from steps.cluster.restores.recovery import RecoveryState, read_recovery
 from steps.cluster.spec.copy import separate_keyring
+from steps.cluster.spec.creation import plan_cluster
 from steps.cluster.spec.innodbcluster import (
     CREATED_BY_ANNOTATION,
-    new_cluster,
     new_password,
     root_secret,
 )
@@ -62,13 +62,11 @@ def clone_backup(options: NewClusterOptions) -> None:
 
         def build() -> tuple[Cluster, Object]:
             wanted, source = NewCluster(kube, bucket, cluster, options.requested, options.like).plan(opened)
-            resource = checked_copy(kube, cluster, source, wanted, 1) if source else new_cluster(cluster, wanted)
+            resource = checked_copy(kube, cluster, source, wanted, 1) if source else plan_cluster(kube, cluster, wanted)
             if source and source.name == cluster:
                 # Do not share the keyring, because a source cluster of the same name may run in another namespace.
                 # The new cluster does not need the source cluster's encryption keys to clone the backup.
                 separate_keyring(resource["spec"], cluster)
-            # This call raises Refused if later steps would be unable to verify the cluster's certificates.
-            tls.trust_for(kube, resource)
             if run:
                 resource["metadata"].setdefault("annotations", {})[CREATED_BY_ANNOTATION] = run
             mark_new_cluster(resource)

@@ -4,34 +4,27 @@ from __future__ import annotations
 
 import os
 from contextlib import closing
-from dataclasses import replace
 
 from steps.backups.like import LIKE_ANNOTATION, SERVERS_ANNOTATION, earlier_copy, read_source, sized_like
 from steps.backups.loading.stored_request import mark_new_cluster
 from steps.backups.loading.time_zone import defer_time_zone
 from steps.clients.mysql.option_file import settings_of
 from steps.cluster import client
-from steps.cluster.client import CLUSTERS, Kube
+from steps.cluster.client import Kube
 from steps.cluster.operator.old_volumes import describe_old_data, leftover_claims
 from steps.cluster.resource import Cluster
-from steps.cluster.spec.copy import copy_of, differences
+from steps.cluster.spec.copy import differences
+from steps.cluster.spec.creation import create_cluster, plan_cluster
 from steps.cluster.spec.innodbcluster import (
     CREATED_BY_ANNOTATION,
     ClusterRequest,
     my_cnf,
-    new_password,
-    root_secret,
-    secret_name,
 )
-from steps.cluster.spec.quota import fit_quota
-from steps.cluster.spec.references import missing_objects, references
+from steps.cluster.spec.references import references
 from steps.cluster.spec.source import SourceSpec
-from steps.cluster.tls import trust_for
 from steps.core.declare import step
-from steps.core.errors import Refused
 from steps.core.log import log
 from steps.runbooks.restore import request
-from steps.runbooks.restore.certificates import certificate_problem, choose_secrets
 from steps.runbooks.restore.options import NewClusterOptions
 
 
@@ -67,15 +60,11 @@ def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest,
     spec = resource["spec"]
     if leftover := leftover_claims(kube, cluster, start_with):
         log("warning-given", message=describe_old_data(cluster, leftover))
-    if kube.find("secrets", secret_name(cluster)) is None:
-        kube.create("secrets", root_secret(cluster, new_password()))
-        log("secret-created", secret=secret_name(cluster))
     # A time zone in the `mycnf` parameter stays, because deploy-cluster compares that parameter with the spec.
     if "time_zone" not in settings_of(my_cnf(wanted.mycnf)):
         defer_time_zone(resource)
-    fit_quota(kube, resource)
     mark_new_cluster(resource)
-    created = Cluster(kube.create(CLUSTERS, resource))
+    created = create_cluster(kube, resource)
     uses = [f"{kind} {name}" for kind, name in references(spec, optional=True)]
     log("cluster-created", cluster=cluster, servers=start_with, routers=wanted.routers, like=source.name, uses=uses)
     if changed := differences(spec, created.spec, depth=2):
@@ -89,21 +78,9 @@ def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest,
 
 def checked_copy(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Cluster:
     """Return the InnoDBCluster to create. Raise Refused if that cluster would be unable to start."""
-    resource = copy_of(source, cluster, replace(wanted, servers=start_with), my_cnf(wanted.mycnf))
+    resource = plan_cluster(kube, cluster, wanted, source)
+    resource["spec"]["instances"] = start_with
     resource["metadata"]["annotations"] = {LIKE_ANNOTATION: source.name, SERVERS_ANNOTATION: str(wanted.servers)}
     if run := os.environ.get("TIPHYS_WORKFLOW"):
         resource["metadata"]["annotations"][CREATED_BY_ANNOTATION] = run
-    spec, problems = resource["spec"], []
-    if not spec["tlsUseSelfSigned"]:
-        choose_secrets(kube, spec, source.name, cluster)
-        problems.append(certificate_problem(kube, spec, cluster, wanted.servers))
-    if missing := missing_objects(kube, spec):
-        problems.insert(0, f"create {', '.join(missing)} in namespace {kube.namespace}")
-    if problems := [problem for problem in problems if problem]:
-        raise Refused(
-            f"{cluster} cannot start with the spec of {source.name}, so nothing was created. Fix the following and "
-            f"retry the restore: {'; '.join(problems)}."
-        )
-    # This call raises Refused if later steps would be unable to verify the cluster's certificates.
-    trust_for(kube, resource)
     return resource

@@ -8,11 +8,10 @@ from dataclasses import dataclass, replace
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.like import earlier_copy, sized_like
 from steps.backups.loading.settings_plan import new_cluster_settings, settings_to_deploy
-from steps.clients.mysql.option_file import settings_of
 from steps.cluster.policy.production import is_production
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.copy import lacking, spec_for
-from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL, ClusterRequest, my_cnf, new_cluster
+from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL, ClusterRequest, has_settings, new_cluster
 from steps.cluster.spec.source import SourceSpec
 from steps.core.errors import BadParameters
 
@@ -81,6 +80,6 @@ def resumed_copy(existing: Cluster, wanted: ClusterRequest) -> Deployment:
         Refused: The existing cluster was not created by a restore that used the `like` parameter.
     """
     copy = earlier_copy(existing)
-    applied = settings_of(my_cnf(wanted.mycnf)).items() <= settings_of(copy.spec.get("mycnf", "")).items()
+    applied = has_settings(existing, wanted.mycnf)
     # If the requested `mycnf` differs from the cluster's settings, pass it on so that deploy-cluster refuses it.
     return Deployment(replace(sized_like(copy, wanted), mycnf="" if applied else wanted.mycnf))

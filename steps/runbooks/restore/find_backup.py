@@ -15,6 +15,7 @@ from steps.backups.like import read_source, report_unapplied
 from steps.backups.loading.cloning import MIN_TRANSACTIONS, can_start_alone, is_worth_cloning
 from steps.backups.loading.extensions import has_extensions
 from steps.backups.loading.load import check_empty, check_tables, is_older
+from steps.backups.loading.settings_plan import new_cluster_settings
 from steps.backups.loading.stored_request import CHOSEN, Parameters, encode
 from steps.backups.loading.stranded_servers import wait_for_servers
 from steps.backups.loading.strict_mode import may_have_lenient_table
@@ -22,10 +23,12 @@ from steps.backups.physical.seeding.choice import NewCluster, open_backup, unfin
 from steps.backups.recovery.conflicts import foresee
 from steps.backups.recovery.run import begun_backup
 from steps.cluster.credentials import root_credentials
+from steps.cluster.spec import options as spec_options
+from steps.cluster.spec.build import describe_size
 from steps.cluster.spec.copy import lacking, spec_for
+from steps.cluster.spec.creation import preview_cluster
 from steps.cluster.spec.innodbcluster import (
     DEFAULT_REQUEST,
-    QUANTITY,
     SETTINGS,
     VERSION,
     ClusterRequest,
@@ -67,6 +70,7 @@ class FindBackupOutputs:
     goes_on: bool = parameter("Whether the cluster is to be deployed. It is false in a dry run.", default=True)
     request: str = parameter("The encoded parameters of the restore, for the new cluster's annotation.", default="")
     plan: str = parameter("What the run would do, if it waits for approval.", is_global=True, default="")
+    size: str = parameter(spec_options.SIZE_HELP, is_global=True, default="")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -76,9 +80,7 @@ class FindBackupOptions(BackupSelection):
         default=None,
         help="MySQL version. If empty, the version of the server that was backed up is used.",
     )
-    servers: int = option_field(
-        type=click.IntRange(1, 9), default=3, help="Number of MySQL servers. An odd number is recommended."
-    )
+    servers: int = option_field(spec_options.servers)
     clone: str = option_field(
         type=click.Choice(["auto", "always", "never"]),
         default="auto",
@@ -95,7 +97,11 @@ class FindBackupOptions(BackupSelection):
     routers: int = option_field(
         type=click.IntRange(0, 9), default=2, help="Number of MySQL Routers, which clients connect to."
     )
-    storage: str = option_field(type=QUANTITY, default="5Gi", help="Volume size of each server in a new cluster.")
+    storage: str = option_field(spec_options.storage)
+    cpu: str | None = option_field(spec_options.cpu)
+    memory: str | None = option_field(spec_options.memory)
+    storage_class: str | None = option_field(spec_options.storage_class)
+    profile: str | None = option_field(spec_options.profile)
 
 
 @step("find-backup", "preflight")
@@ -111,9 +117,7 @@ def find_backup(options: FindBackupOptions) -> FindBackupOutputs:
     parameters = options.stored(servers=options.servers, create=True)
     dump_only = {"schemas": options.schemas, "tables": options.tables, "invisible-key": options.invisible_key}
     needs_dump = [f"{name} applies only to a dump" for name, value in dump_only.items() if value]
-    wanted = ClusterRequest(
-        options.servers, options.routers, options.version or "", options.mycnf or "", options.storage
-    )
+    wanted = spec_options.request_of(options)
     new = NewCluster(choice.kube, choice.bucket, options.cluster, wanted, options.like, needs_dump)
     with closing(choice.bucket):
         is_physical = _choose(choice, new, parameters)
@@ -159,7 +163,8 @@ def _dump_outputs(choice: BackupChoice[FindBackupOptions], wanted: ClusterReques
     check_tables(plan.tables, options.invisible_key)
     if recovery and (recovery.skipped or recovery.backup.exclude) and not options.accept_missing:
         foresee(recovery, plan, recovery.archive.history.administrator, options.invisible_key, options.accept_missing)
-    copied, unapplied = "", []
+    source = None
+    unapplied = []
     if not options.like:
         deployment = plain_cluster(plan, cluster, wanted, choice.resource, replay=bool(recovery))
     elif choice.resource is not None:
@@ -167,14 +172,17 @@ def _dump_outputs(choice: BackupChoice[FindBackupOptions], wanted: ClusterReques
     else:
         source = read_source(kube, options.like, found.source, found.name)
         deployment = new_copy(plan, cluster, wanted, source, replay=bool(recovery))
-        copied = source.spec.get("mycnf", "")
     if choice.resource is not None:
         _check_cluster_is_empty(choice)
+        resource = choice.resource
         version = options.version or ""  # If this is empty, deploy-cluster keeps the cluster's version.
     else:
         version = _version(plan, options.version)
         given = deployment.overrides or deployment.request.mycnf
-        unapplied = report_unapplied(cluster, plan.settings, given, copied)
+        resource = preview_cluster(kube, cluster, replace(deployment.request, mycnf=given), source)
+        # This call raises Refused if a profile's settings conflict with the backup.
+        new_cluster_settings(plan, "", replay=bool(recovery), copied=resource.mycnf)
+        unapplied = report_unapplied(cluster, plan.settings, given, resource.mycnf)
     log(
         "backup-found",
         backup=found.name,
@@ -197,6 +205,7 @@ def _dump_outputs(choice: BackupChoice[FindBackupOptions], wanted: ClusterReques
         storage=deployment.request.storage,
         overrides=deployment.overrides,
         not_copied=", ".join([*deployment.not_copied, *unapplied]),
+        size=describe_size(resource),
     )
 
 
@@ -225,11 +234,20 @@ def _physical_outputs(new: NewCluster, name: str, *, alone: bool, recovery: bool
     if lacks:
         advice = "Add those that you need after the restore" if source else "Set like=backup to copy the source's spec"
         log("warning-given", message=f"{cluster} will lack these parts of its source: {', '.join(lacks)}. {advice}.")
+    resource = existing or preview_cluster(kube, cluster, wanted, source)
     if not existing:
-        copied = source.spec.get("mycnf", "") if source else ""
-        lacks += report_unapplied(cluster, backup.manifest.settings, wanted.mycnf, copied)
+        lacks += report_unapplied(cluster, backup.manifest.settings, wanted.mycnf, resource.mycnf)
     log("backup-found", backup=name, place=backup.source.place, server_version=backup.manifest.server_version)
-    return FindBackupOutputs(name, "", servers, "", wanted.routers, wanted.storage, "", ", ".join(lacks), PHYSICAL)
+    return FindBackupOutputs(
+        found=name,
+        version="",
+        servers=servers,
+        routers=wanted.routers,
+        storage=wanted.storage,
+        not_copied=", ".join(lacks),
+        kind=PHYSICAL,
+        size=describe_size(resource),
+    )
 
 
 def _version(plan: RestorePlan, requested: str | None) -> str:

@@ -11,6 +11,7 @@ from steps.backups.like import like as like_option
 from steps.backups.loading.stored_request import parameters_of
 from steps.backups.recovery.target import RecoveryOptions
 from steps.cluster import options as shared
+from steps.cluster.spec import options as spec_options
 from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST, KEEP, QUANTITY, SETTINGS, VERSION, ClusterRequest
 from steps.core.declare import TargetOptions, option_field
 from steps.runbooks.restore import request
@@ -81,8 +82,11 @@ class NewClusterOptions(LocationOptions, TargetOptions):
         help="Whether drills may inject faults. With keep and `like`, the value is copied from the source cluster, "
         "unless the new cluster is a production cluster. In that case, drills are forbidden.",
     )
+    cpu: str | None = option_field(spec_options.cpu)
+    memory: str | None = option_field(spec_options.memory)
+    storage_class: str | None = option_field(spec_options.storage_class)
+    profile: str | None = option_field(spec_options.profile)
 
     @property
     def requested(self) -> ClusterRequest:
-        version, mycnf = self.version or "", self.mycnf or ""
-        return ClusterRequest(self.servers, self.routers, version, mycnf, self.storage, self.environment, self.drills)
+        return spec_options.request_of(self)

@@ -8,13 +8,13 @@ from dataclasses import dataclass
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.option_file import merge_settings, rounded, same_value, settings_of
 from steps.cluster.config.stored import StoredConfig
+from steps.cluster.spec.amounts import MIB
+from steps.cluster.spec.sizing import POOL
 from steps.cluster.topology import Topology
 from steps.core.errors import StepError, TimedOut
 from steps.core.log import log
 from steps.core.polling import poll
-from steps.runbooks.set_resources.sizes import MIB
 
-POOL = "innodb_buffer_pool_size"
 RESIZE_SECONDS = 1800.0
 """Time allowed for one resize. InnoDB waits for open transactions that use the pages which it withdraws."""
 RESIZE_IDLE, RESIZE_FAILED = "0", "7"

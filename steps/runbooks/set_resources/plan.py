@@ -11,17 +11,10 @@ from steps.cluster.config.stored import StoredConfig
 from steps.cluster.health.servers import Server
 from steps.cluster.operator.resources import Resources
 from steps.cluster.restarts.restart_plan import restart_scope
+from steps.cluster.spec.amounts import GIB, differences, format_amount, parse_pool
+from steps.cluster.spec.sizing import CACHES, POOL, needed_memory
 from steps.core.errors import StepError
-from steps.runbooks.set_resources.buffer_pool import POOL, Pool, config_with_pool
-from steps.runbooks.set_resources.sizes import GIB, MIB, differences, format_amount, parse_pool
-
-SERVER_BYTES = 256 * MIB
-"""A lower bound for the memory that an idle server needs besides its buffer pool."""
-CACHES = {
-    "group_replication_message_cache_size": "the group's message cache",
-    "temptable_max_ram": "temporary tables",
-}
-"""The variables that limit the largest other uses of memory."""
+from steps.runbooks.set_resources.buffer_pool import Pool, config_with_pool
 
 
 @dataclass(frozen=True)
@@ -132,11 +125,6 @@ def largest_pool(pools: Mapping[str, Pool], files: StoredConfig) -> int:
     stored = settings_of(files.config_map).get(POOL)
     sizes = [max(pool.size, pool.persisted or 0) for pool in pools.values()]
     return max([*sizes, parse_pool(stored) if stored else 0])
-
-
-def needed_memory(pool: int) -> int:
-    """Return the least memory for a server. The MySQL manual adds 10% to the pool for its control structures."""
-    return pool + pool // 10 + SERVER_BYTES
 
 
 def pool_refusals(change: Change, limit: int, servers: Sequence[Server]) -> list[str]:

@@ -13,12 +13,12 @@ from steps.cluster.locks.record import ClusterLock
 from steps.cluster.operator.images import tag, template_tag, updates_paused
 from steps.cluster.operator.resources import server_resources, spec_resources, template_resources
 from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, was_oom_killed
+from steps.cluster.spec.amounts import differences, resized
 from steps.cluster.waiting import ClusterSnapshot
 from steps.core.documents import lookup
 from steps.runbooks.set_resources.plan import Change, pool_refusals
 from steps.runbooks.set_resources.quota import quota_refusals, read_quotas
 from steps.runbooks.set_resources.runbook import RUNBOOK
-from steps.runbooks.set_resources.sizes import differences, resized
 from steps.runbooks.set_resources.survey import Request, Survey
 
 
@@ -63,7 +63,8 @@ def plan_rescue(kube: Kube, snapshot: ClusterSnapshot, request: Request) -> Surv
     outdated = [pod for pod in pods if differences(server_resources(pod["spec"]), resources)]
     refusals = pool_refusals(change, limit, []) + quota_refusals(read_quotas(kube), len(outdated), running, resources)
     too_little = any(limit <= memory_limit(pod) for pod in killed)
-    if request.pool or too_little or (limit < memory_limit(smallest) and smallest["spec"].get("nodeName")):
+    changes_pool = request.pool or request.derives_pool
+    if changes_pool or too_little or (limit < memory_limit(smallest) and smallest["spec"].get("nodeName")):
         refusals.append("until all servers have recovered, memory must grow and the buffer pool cannot change")
     refusals += [
         f"a new pod would change the MySQL version of {pod}" for pod in of_other_version(starved, stateful_set)

@@ -25,13 +25,14 @@ from steps.cluster.restarts.restart import reasons_not_to_restart
 from steps.cluster.restarts.restart_plan import RestartOptions
 from steps.cluster.restarts.revisions import outdated_pods, update_revision
 from steps.cluster.spec import gitops
+from steps.cluster.spec.amounts import format_amount, parse_cpu, parse_memory, parse_pool
+from steps.cluster.spec.options import MEMORY
 from steps.cluster.waiting import read_cluster
 from steps.core import advice
 from steps.core.advice import Risk
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
-from steps.core.parameters import Text
 from steps.core.report.text import numbered, wrapped
 from steps.core.submission import submit
 from steps.orchestration.frame.change import Plan
@@ -42,11 +43,9 @@ from steps.runbooks.set_resources.plan import Change
 from steps.runbooks.set_resources.rescue import keeping_memory, plan_rescue
 from steps.runbooks.set_resources.rollback import roll_back
 from steps.runbooks.set_resources.runbook import RUNBOOK
-from steps.runbooks.set_resources.sizes import format_amount, parse_cpu, parse_pool
 from steps.runbooks.set_resources.survey import Request, survey
 
 NAME = RUNBOOK.name
-MEMORY = Text("an amount of memory", "0-9.kKMGTPi", 20, first="0-9", form="size", example="4Gi")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -63,7 +62,8 @@ class SetResourcesOptions(shared.RunOptions):
     )
     buffer_pool: str | None = option_field(
         default=None,
-        help="Size of InnoDB's buffer pool, such as 3G. As in MySQL, G means Gi. If empty, the pool is unchanged.",
+        help="Size of InnoDB's buffer pool, such as 3G, or auto to derive it from the memory. As in MySQL, G "
+        "means Gi. If empty, the pool is unchanged.",
     )
     pending_timeout_seconds: int = option_field(
         type=click.IntRange(1, 600),
@@ -271,9 +271,13 @@ def outputs_of(run: MeasuredRun, summary: str, warnings: Sequence[str], git_chan
 def _parse_request(cpu: str | None, memory: str | None, pool: str | None) -> Request:
     if not (cpu or memory or pool):
         raise BadParameters("Nothing was requested. Set at least one of cpu, memory and buffer-pool.")
-    if memory and not 0 < amount(memory) < 1 << 60:
-        raise BadParameters(f"memory: {memory} is out of range. Write an amount such as 4Gi.")
-    return Request(parse_cpu(cpu) if cpu else None, memory or None, parse_pool(pool) if pool else None)
+    is_automatic = (pool or "").strip().lower() == "auto"
+    return Request(
+        cpu=parse_cpu(cpu) if cpu else None,
+        memory=parse_memory(memory) if memory else None,
+        pool=parse_pool(pool) if pool and not is_automatic else None,
+        derives_pool=is_automatic,
+    )
 
 
 def _git_change(cluster: Cluster, change: Change) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.quantities import amount
@@ -11,17 +11,20 @@ from steps.cluster.client import Kube
 from steps.cluster.config import stored
 from steps.cluster.health.read_servers import read_server
 from steps.cluster.health.servers import Server
+from steps.cluster.health.sizes import smaller_caches
 from steps.cluster.operator.resources import server_resources, spec_resources, template_resources
 from steps.cluster.restarts.election import election_weights
 from steps.cluster.restarts.refusals import restart_refusals
 from steps.cluster.restarts.restart_plan import RestartOptions, plan, server_instance
 from steps.cluster.restarts.revisions import outdated_pods, update_revision
+from steps.cluster.spec.amounts import differences, format_amount, resized
+from steps.cluster.spec.sizing import automatic_size
 from steps.cluster.topology import server_addresses
 from steps.cluster.waiting import ClusterSnapshot
 from steps.core.documents import lookup
+from steps.core.errors import Refused
 from steps.runbooks.set_resources.plan import Change, memory_warnings, pool_of, pool_refusals, rounded_pool
 from steps.runbooks.set_resources.quota import quota_refusals, read_quotas
-from steps.runbooks.set_resources.sizes import differences, format_amount, resized
 
 
 @dataclass(frozen=True)
@@ -31,6 +34,7 @@ class Request:
     cpu: str | None
     memory: str | None
     pool: int | None
+    derives_pool: bool = False
 
 
 @dataclass(frozen=True)
@@ -58,6 +62,10 @@ def survey(
     servers = read_servers(snapshot, credentials)
     template = template_resources(kube.get("statefulsets", cluster))
     running = server_resources(snapshot.servers[0]["spec"])
+    limit = int(amount(request.memory or lookup(running, "limits", "memory")))
+    if request.derives_pool:
+        memory = limit or int(amount(lookup(running, "requests", "memory")))
+        request = replace(request, pool=_automatic_pool(cluster, memory, servers))
     change = Change(
         old_spec=spec_resources(snapshot.cluster),
         old_template=template,
@@ -66,7 +74,6 @@ def survey(
         resources=resized(template, running, request.cpu, request.memory) if request.cpu or request.memory else None,
         pool=None if request.pool is None else rounded_pool(request.pool, servers),
     )
-    limit = int(amount(request.memory or lookup(running, "limits", "memory")))
     refusals = pool_refusals(change, limit, servers) if request.memory or request.pool else []
     warnings = memory_warnings(change, limit, servers)
     if outdated := outdated_pods(snapshot.servers, update_revision(kube, cluster)):
@@ -87,3 +94,17 @@ def survey(
     instances = [server_instance(pod) for pod in snapshot.servers]
     restarts = plan(instances, topology, election_weights(topology, credentials), options)
     return Survey(change, change.steps(restarts.steps()), refusals, warnings)
+
+
+def _automatic_pool(cluster: str, memory: int, servers: list[Server]) -> int:
+    """Return the largest pool that fits on every server beside its current caches, or raise Refused."""
+    if not memory:
+        raise Refused.because(["buffer-pool=auto needs the servers' memory, but they request none: set memory too"])
+    for server in servers:
+        if not automatic_size(memory, server.settings).fits:
+            reason = (
+                f"{format_amount('memory', memory)} leaves no room for a buffer pool beside the connections and "
+                f"caches of {server.pod}: lower the caches, or set more memory"
+            )
+            raise Refused.because([reason], advice=smaller_caches(cluster, memory, server))
+    return min(automatic_size(memory, server.settings).pool for server in servers)

@@ -11,7 +11,8 @@ from pathlib import Path
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import is_over
-from tests.help.e2e.prerequisites import NAMESPACE_PREFIX
+from tests.help.cluster.profiles import set_profiles
+from tests.help.e2e.prerequisites import NAMESPACE_PREFIX, connect, find_storage_class
 from tests.help.e2e.tunnel import Routes, tunnelling
 from tests.help.programs.needed_programs import require
 from tests.help.scenarios.platform_run import TIPHYS, Platform, wait_for
@@ -60,6 +61,17 @@ class KubernetesPlatform(Platform):
         endpoint = self.routes.find(self.kube.service_address("runbooks-eventsource-svc"), WEBHOOK_PORT)
         with forward(self.api, *endpoint) as port:
             yield f"http://{LOOPBACK}:{port}"
+
+    @contextmanager
+    def other_storage_class(self):
+        """Create a copy of the tests' storage class, and yield its name."""
+        model = find_storage_class(connect(self.options), self.options.storage_class)
+        name = f"{self.namespace}-{secrets.token_hex(2)}"
+        self.apply({**model, "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": name}})
+        try:
+            yield name
+        finally:
+            self.kubectl("delete", "storageclass", name)
 
     def added_seconds(self, outage):
         return self.routes.added_seconds(outage)
@@ -137,6 +149,9 @@ def own_namespace(options):
         print(f"\nUsing namespace {namespace}.", flush=True)
         limits = {"limits": [DEFAULT_REQUEST]}
         platform.apply({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "requests"}, "spec": limits})
+        if options.storage_class:
+            volumes = {"storageClassName": options.storage_class}
+            set_profiles(platform.kube, default={"datadirVolumeClaimTemplate": volumes})
         if options.bucket:
             platform.kubectl("create", "configmap", "tiphys-settings", f"--from-literal=s3-prefix={namespace}")
         with tunnelling(platform.routes):

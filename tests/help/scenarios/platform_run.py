@@ -25,6 +25,7 @@ from steps.cluster.client import Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
 from steps.core import advice
 from tests.help.local.platform import free_network, free_port
+from tests.help.programs.needed_programs import require
 from tests.help.suite.leftovers import new_platform_folder
 from tests.help.waiting import eventually
 from tiphys.cli import cli
@@ -110,6 +111,9 @@ class Platform:
     def webhook_url(self) -> AbstractContextManager[str]:
         return nullcontext(f"http://127.0.0.1:{self.webhook_port}")
 
+    def other_storage_class(self) -> AbstractContextManager[str]:
+        return nullcontext("other")  # The local platform provisions a volume for any class.
+
     def _start(self, command: list[str], parameters: dict[str, object]) -> str:
         options = [word for key, value in parameters.items() for word in ("-p", f"{key.replace('_', '-')}={value}")]
         result = self.tiphys(*command, *options, "-o", "json")
@@ -157,6 +161,14 @@ class Platform:
         [advised] = advice.loads(json.dumps([entry]))
         assert advised.runbook, f"a person must act: {entry}"
         return self.run_command(advised.command(self.namespace))
+
+    def follow_by_hand(self, entry: dict[str, Any]) -> subprocess.CompletedProcess[str]:
+        """Paste the commands of a manual entry of `next` into a shell."""
+        commands = entry["manual"].partition("\n")[2]
+        assert commands, f"the advice has no command: {entry}"
+        path = os.pathsep.join([str(Path(require("kubectl")).parent), os.environ["PATH"]])
+        environment = self.environment | {"PATH": path}
+        return subprocess.run(["sh", "-c", commands], capture_output=True, text=True, timeout=600, env=environment)
 
     def run_command(self, command: str) -> Finished:
         """Run a printed `tiphys submit` command, and return the finished run."""

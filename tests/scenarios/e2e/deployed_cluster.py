@@ -1,6 +1,6 @@
 """A cluster that `deploy-cluster` creates, as a user would."""
 
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
+from tests.help.cluster.profiles import set_profiles
 from tests.help.scenarios.platform_run import UNSYNCED
 from tests.help.scenarios.shop_writers import Shop
 from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS, Subject
@@ -18,14 +18,9 @@ class DeployedCluster(Subject):
 
     def deploy(self, servers=3, routers=2, pod_spec=None):
         request = {"servers": servers, "routers": routers, "version": self.version, "mycnf": UNSYNCED, "storage": "2Gi"}
-        # deploy-cluster has no parameters for these fields. It waits for a cluster that exists.
-        if self.options.storage_class or pod_spec:
-            manifest = new_cluster(self.name, ClusterRequest(**request))
-            manifest["spec"]["podSpec"] |= pod_spec or {}
-            if self.options.storage_class:
-                manifest["spec"]["datadirVolumeClaimTemplate"]["storageClassName"] = self.options.storage_class
-            self.kube.create("secrets", root_secret(self.name, new_password()))
-            self.kube.create("innodbclusters", manifest)
+        if pod_spec:
+            set_profiles(self.kube, **{self.name: {"podSpec": pod_spec}})
+            request["profile"] = self.name
         self.deployment = self.platform.succeeds(
             "deploy-cluster", RUN_SECONDS, cluster=self.name, join_guard="on", **request
         )

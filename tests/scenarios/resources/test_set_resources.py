@@ -15,10 +15,10 @@ from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.config import stored
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.resources import server_resources, spec_resources, template_resources
+from steps.cluster.spec.amounts import MIB
 from steps.cluster.topology import server_addresses
 from steps.core.errors import StepError
 from steps.runbooks.set_resources.buffer_pool import POOL
-from steps.runbooks.set_resources.sizes import MIB
 from tests.help.scenarios.cluster_health import ledgers, lock_of, topology, wait_until_healthy
 from tests.help.scenarios.platform_run import Platform, wait_for
 

@@ -41,6 +41,7 @@ rules:
     resources:
       - resourcequotas
       - limitranges
+      - events
     verbs:
       - list
   - apiGroups:

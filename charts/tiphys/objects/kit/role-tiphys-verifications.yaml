@@ -57,6 +57,12 @@ rules:
   - apiGroups:
       - ''
     resources:
+      - events
+    verbs:
+      - list
+  - apiGroups:
+      - ''
+    resources:
       - serviceaccounts
     verbs:
       - get

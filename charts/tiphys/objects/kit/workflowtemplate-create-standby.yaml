@@ -95,6 +95,18 @@ spec:
       - name: parallel
         description: Number of connections that load rows.
         value: "4"
+      - name: cpu
+        description: CPU request of each server in a new cluster, such as 2 or 500m.
+        value: ''
+      - name: memory
+        description: Memory request and limit of each server in a new cluster, such as 4Gi. The buffer pool, the redo log and the caches are derived from it, unless mycnf sets them.
+        value: ''
+      - name: storage-class
+        description: Storage class of a new cluster's volumes. If empty, it is that of a profile or a copied spec, or else the default class.
+        value: ''
+      - name: profile
+        description: 'Partial specs for a new cluster, separated by commas: production, restricted, or keys of the ConfigMap tiphys-profiles.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: standby
@@ -163,6 +175,13 @@ spec:
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--like={{inputs.parameters.like}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--servers={{inputs.parameters.servers}}"
+          - "--mycnf={{inputs.parameters.mycnf}}"
+          - "--storage={{inputs.parameters.storage}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--storage-class={{inputs.parameters.storage-class}}"
+          - "--profile={{inputs.parameters.profile}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -336,6 +355,13 @@ spec:
           - name: timeout-seconds
           - name: like
           - name: dry-run
+          - name: servers
+          - name: mycnf
+          - name: storage
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
           - name: can-ask
             value: "false"
       outputs:
@@ -425,6 +451,10 @@ spec:
           - "--mycnf={{inputs.parameters.mycnf}}"
           - "--routers={{inputs.parameters.routers}}"
           - "--storage={{inputs.parameters.storage}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--storage-class={{inputs.parameters.storage-class}}"
+          - "--profile={{inputs.parameters.profile}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -610,6 +640,10 @@ spec:
           - name: mycnf
           - name: routers
           - name: storage
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
           - name: can-ask
             value: "false"
       outputs:
@@ -676,6 +710,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: size
+            description: CPU, memory, volume and buffer sizes of each server.
+            globalName: size
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/size
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -730,6 +770,10 @@ spec:
           - "--mycnf={{inputs.parameters.mycnf}}"
           - "--environment={{inputs.parameters.environment}}"
           - "--drills={{inputs.parameters.drills}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--storage-class={{inputs.parameters.storage-class}}"
+          - "--profile={{inputs.parameters.profile}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -907,6 +951,10 @@ spec:
           - name: mycnf
           - name: environment
           - name: drills
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
           - name: request
             value: ''
           - name: can-ask
@@ -963,6 +1011,10 @@ spec:
           - "--mycnf={{inputs.parameters.mycnf}}"
           - "--environment={{inputs.parameters.environment}}"
           - "--drills={{inputs.parameters.drills}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--storage-class={{inputs.parameters.storage-class}}"
+          - "--profile={{inputs.parameters.profile}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1140,6 +1192,10 @@ spec:
           - name: mycnf
           - name: environment
           - name: drills
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
           - name: request
             value: ''
           - name: can-ask
@@ -1194,6 +1250,11 @@ spec:
           - "--binlogs={{inputs.parameters.binlogs}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--join-guard={{inputs.parameters.join-guard}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--storage-class={{inputs.parameters.storage-class}}"
+          - "--profile={{inputs.parameters.profile}}"
+          - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1257,6 +1318,11 @@ spec:
           - name: binlogs
           - name: timeout-seconds
           - name: join-guard
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
+          - name: dry-run
           - name: request
             value: ''
           - name: can-ask
@@ -1311,6 +1377,18 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: size
+            description: CPU, memory, volume and buffer sizes of each server.
+            globalName: size
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/size
+          - name: manifest
+            description: After a dry run, the new InnoDBCluster as YAML.
+            globalName: manifest
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/manifest
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -1795,6 +1873,14 @@ spec:
                   value: "0"
                 - name: storage
                   value: '{{workflow.parameters.storage}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
             template: find-backup
         - - name: clone-backup
             arguments:
@@ -1825,6 +1911,14 @@ spec:
                   value: '{{workflow.parameters.environment}}'
                 - name: drills
                   value: '{{workflow.parameters.drills}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: clone-backup
@@ -1858,6 +1952,14 @@ spec:
                   value: '{{workflow.parameters.environment}}'
                 - name: drills
                   value: '{{workflow.parameters.drills}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: create-copy
@@ -1889,6 +1991,16 @@ spec:
                   value: '{{workflow.parameters.timeout-seconds}}'
                 - name: join-guard
                   value: keep
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: deploy-cluster
@@ -2357,6 +2469,20 @@ spec:
                   value: '{{workflow.parameters.like}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: servers
+                  value: '{{workflow.parameters.servers}}'
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
+                - name: storage
+                  value: '{{workflow.parameters.storage}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
                 - name: can-ask
                   value: "true"
             template: plan-standby

@@ -12,6 +12,7 @@ metadata:
 
       If volumes of an earlier cluster with this name exist, their data is reused. If one volume has transactions that the
       others lack, those are copied first. If several volumes have such transactions, nothing starts until you choose one.
+      Such a cluster gets the version, spec and labels of its newest backup. If it has no backup, you must set `version`.
     workflows.argoproj.io/description: Creates a cluster, or changes an existing one.
     workflows.argoproj.io/title: Deploy cluster
   labels:
@@ -30,7 +31,7 @@ spec:
         description: Number of MySQL Routers, which clients connect to.
         value: "2"
       - name: version
-        description: MySQL version. If empty, the operator uses the newest version that it supports.
+        description: MySQL version. If empty, the operator uses the newest version that it supports. A deleted cluster whose volumes remain gets the version of its newest backup.
         value: ''
       - name: mycnf
         description: Server settings of a new cluster, as name=value pairs separated by semicolons. If empty, the defaults apply.
@@ -76,6 +77,24 @@ spec:
           - "off"
           - keep
         value: keep
+      - name: cpu
+        description: CPU request of each server in a new cluster, such as 2 or 500m.
+        value: ''
+      - name: memory
+        description: Memory request and limit of each server in a new cluster, such as 4Gi. The buffer pool, the redo log and the caches are derived from it, unless mycnf sets them.
+        value: ''
+      - name: storage-class
+        description: Storage class of a new cluster's volumes. If empty, it is that of a profile or a copied spec, or else the default class.
+        value: ''
+      - name: profile
+        description: 'Partial specs for a new cluster, separated by commas: production, restricted, or keys of the ConfigMap tiphys-profiles.'
+        value: ''
+      - name: dry-run
+        description: Show the plan without changing anything. Fails if the real run would be refused.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
   artifactGC:
     strategy: Never
   entrypoint: deploy-cluster-gate
@@ -145,6 +164,11 @@ spec:
           - "--binlogs={{inputs.parameters.binlogs}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--join-guard={{inputs.parameters.join-guard}}"
+          - "--cpu={{inputs.parameters.cpu}}"
+          - "--memory={{inputs.parameters.memory}}"
+          - "--storage-class={{inputs.parameters.storage-class}}"
+          - "--profile={{inputs.parameters.profile}}"
+          - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -159,6 +183,120 @@ spec:
               configMapKeyRef:
                 name: tiphys-settings
                 key: mysql-tls-verify
+                optional: true
+          - name: S3_BUCKET
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: bucket
+                optional: true
+          - name: S3_ENDPOINT
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: endpoint
+                optional: true
+          - name: S3_REGION
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: region
+                optional: true
+          - name: AWS_ACCESS_KEY_ID
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: accessKey
+                optional: true
+          - name: AWS_SECRET_ACCESS_KEY
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: secretKey
+                optional: true
+          - name: AWS_SESSION_TOKEN
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: sessionToken
+                optional: true
+          - name: S3_PROFILE
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: profile
+                optional: true
+          - name: S3_CREDENTIALS
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: credentials
+                optional: true
+          - name: S3_CA_BUNDLE
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: caBundle
+                optional: true
+          - name: S3_PATH_STYLE
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-path-style
+                optional: true
+          - name: S3_SERVER_SIDE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-server-side-encryption
+                optional: true
+          - name: S3_KMS_KEY_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-kms-key-id
+                optional: true
+          - name: S3_STORAGE_CLASS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-storage-class
+                optional: true
+          - name: S3_CHECKSUM
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-checksum
+                optional: true
+          - name: S3_TIMEOUT_SECONDS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-timeout-seconds
+                optional: true
+          - name: S3_PREFIX
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-prefix
+                optional: true
+          - name: TIPHYS_BACKUP_KEY
+            valueFrom:
+              secretKeyRef:
+                name: '@BACKUP_KEY_SECRET@'
+                key: key
+                optional: true
+          - name: TIPHYS_BACKUP_KEYS_PREVIOUS
+            valueFrom:
+              secretKeyRef:
+                name: '@BACKUP_KEY_SECRET@'
+                key: previous
+                optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
                 optional: true
           - name: TIPHYS_CAN_ASK
             value: '{{inputs.parameters.can-ask}}'
@@ -206,6 +344,11 @@ spec:
           - name: binlogs
           - name: timeout-seconds
           - name: join-guard
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
+          - name: dry-run
           - name: can-ask
             value: "false"
       outputs:
@@ -258,6 +401,18 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: size
+            description: CPU, memory, volume and buffer sizes of each server.
+            globalName: size
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/size
+          - name: manifest
+            description: After a dry run, the new InnoDBCluster as YAML.
+            globalName: manifest
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/manifest
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -449,6 +604,16 @@ spec:
                   value: '{{workflow.parameters.timeout-seconds}}'
                 - name: join-guard
                   value: '{{workflow.parameters.join-guard}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
                 - name: can-ask
                   value: "true"
             template: deploy-cluster-gate-deploy-cluster-run
@@ -482,6 +647,11 @@ spec:
           - name: binlogs
           - name: timeout-seconds
           - name: join-guard
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
+          - name: dry-run
           - name: can-ask
       outputs:
         parameters:
@@ -524,12 +694,22 @@ spec:
                   value: '{{inputs.parameters.timeout-seconds}}'
                 - name: join-guard
                   value: '{{inputs.parameters.join-guard}}'
+                - name: cpu
+                  value: '{{inputs.parameters.cpu}}'
+                - name: memory
+                  value: '{{inputs.parameters.memory}}'
+                - name: storage-class
+                  value: '{{inputs.parameters.storage-class}}'
+                - name: profile
+                  value: '{{inputs.parameters.profile}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster-gate-deploy-cluster-run-slot
       synchronization:
         mutexes:
-          - name: cluster-{{workflow.parameters.cluster}}
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
     - name: deploy-cluster-gate-deploy-cluster-run-lock
       inputs:
         parameters:
@@ -545,6 +725,11 @@ spec:
           - name: binlogs
           - name: timeout-seconds
           - name: join-guard
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
+          - name: dry-run
           - name: can-ask
       outputs:
         parameters:
@@ -585,12 +770,22 @@ spec:
                   value: '{{inputs.parameters.timeout-seconds}}'
                 - name: join-guard
                   value: '{{inputs.parameters.join-guard}}'
+                - name: cpu
+                  value: '{{inputs.parameters.cpu}}'
+                - name: memory
+                  value: '{{inputs.parameters.memory}}'
+                - name: storage-class
+                  value: '{{inputs.parameters.storage-class}}'
+                - name: profile
+                  value: '{{inputs.parameters.profile}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster
       synchronization:
         mutexes:
-          - name: change-{{workflow.parameters.cluster}}
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - name: deploy-cluster-gate-deploy-cluster-run-slot
       inputs:
         parameters:
@@ -606,6 +801,11 @@ spec:
           - name: binlogs
           - name: timeout-seconds
           - name: join-guard
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
+          - name: dry-run
           - name: can-ask
       outputs:
         parameters:
@@ -646,6 +846,16 @@ spec:
                   value: '{{inputs.parameters.timeout-seconds}}'
                 - name: join-guard
                   value: '{{inputs.parameters.join-guard}}'
+                - name: cpu
+                  value: '{{inputs.parameters.cpu}}'
+                - name: memory
+                  value: '{{inputs.parameters.memory}}'
+                - name: storage-class
+                  value: '{{inputs.parameters.storage-class}}'
+                - name: profile
+                  value: '{{inputs.parameters.profile}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster-gate-deploy-cluster-run-lock
@@ -653,7 +863,7 @@ spec:
         semaphores:
           - configMapKeyRef:
               name: tiphys-settings
-              key: max-concurrent-runs
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
     - name: wait-for-repairs
       suspend:
         duration: "0"
@@ -669,7 +879,7 @@ spec:
             template: wait-for-repairs
       synchronization:
         mutexes:
-          - name: change-{{workflow.parameters.cluster}}
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - name: tiphys-notify-hook
       retryStrategy:
         backoff:

@@ -33,7 +33,7 @@ spec:
         description: Memory request and limit of each server, such as 4Gi. If empty, the memory is unchanged.
         value: ''
       - name: buffer-pool
-        description: Size of InnoDB's buffer pool, such as 3G. As in MySQL, G means Gi. If empty, the pool is unchanged.
+        description: Size of InnoDB's buffer pool, such as 3G, or auto to derive it from the memory. As in MySQL, G means Gi. If empty, the pool is unchanged.
         value: ''
       - name: pending-timeout-seconds
         description: Seconds that a new pod may wait for a node before the change is rolled back.

@@ -14,8 +14,10 @@ from steps.backups.physical.stored import PhysicalBackup
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
 from steps.cluster.resource import Cluster
-from steps.cluster.spec.copy import copy_of, spec_for
-from steps.cluster.spec.innodbcluster import ClusterRequest, my_cnf, new_cluster
+from steps.cluster.spec.build import build_cluster
+from steps.cluster.spec.copy import spec_for
+from steps.cluster.spec.innodbcluster import ClusterRequest
+from steps.cluster.spec.profiles import read_profiles
 from steps.cluster.spec.source import SourceSpec
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
@@ -89,10 +91,8 @@ class NewCluster:
         if not (reasons or existing):
             opened = open_backup(self.bucket, backup.name)
             wanted, source = self.plan(opened)
-            resource = (
-                copy_of(source, self.name, wanted, my_cnf(wanted.mycnf)) if source else new_cluster(self.name, wanted)
-            )
-            reasons = obstacles(self.kube, opened, Cluster(resource))
+            resource = build_cluster(self.name, wanted, read_profiles(self.kube, wanted.profile), source)
+            reasons = obstacles(self.kube, opened, resource)
         if reasons:
             raise refusal(backup.name, reasons)
 

@@ -44,6 +44,7 @@ from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.accounts import operator_login, revoke_foreign_access
 from steps.cluster.operator.old_volumes import MOST_SERVERS, leftover_claims
+from steps.cluster.operator.startup import StartupWatch, explaining_startup
 from steps.cluster.policy.settings import SETTINGS
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import new_password, pod_name
@@ -139,7 +140,8 @@ def seed(
         stack.enter_context(_donor_secret(kube, cluster, login))
         kube.patch_cluster(name, {"spec": {"initDB": {"clone": clone}}})
         log("clone-offered", backup=manifest.name, donor=f"{donor.host}:{donor.port}", bytes=donor.total)
-        target = _wait_for_group(kube, name, held, donor, seconds, others)
+        with explaining_startup(kube, name):
+            target = _wait_for_group(kube, name, held, donor, seconds, others)
     if others:
         # The source's accounts can be dropped only while no server is joining.
         topology = wait_for_members(kube, name, target.credentials, now() - started).topology
@@ -243,11 +245,13 @@ def _wait_for_group(
     errors: dict[int, str] = {}  # The error of each failed clone, by the number of clones that had started.
     failure: type[StepError] = NotStarted
     sent_to_others = 0
+    startup = StartupWatch(kube, name, NotStarted)
     for _ in (attempts := poll(seconds, interval=0.5)):
         # Ignore a temporary S3 failure, because the cloning server reconnects to the donor and resumes by itself.
         if not isinstance(donor.failure, Temporary):
             donor.check()
         try:
+            startup.check()
             state = _advance(kube, name, backup, donor, partial(errors.__setitem__, len(donor.playbacks)), others)
         except Temporary as error:
             state = str(error)

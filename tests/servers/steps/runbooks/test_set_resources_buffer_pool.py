@@ -9,11 +9,11 @@ import pytest
 
 from steps.clients.mysql.connection import query
 from steps.cluster.client import Kube
+from steps.cluster.spec.amounts import MIB
 from steps.cluster.topology import read_topology
 from steps.core.errors import StepError
 from steps.runbooks.set_resources import buffer_pool
 from steps.runbooks.set_resources.buffer_pool import POOL, Pool, resize_members
-from steps.runbooks.set_resources.sizes import MIB
 from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
 from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
 from tests.help.cluster.group_cluster import run

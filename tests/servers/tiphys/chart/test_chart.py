@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from steps.cluster.policy.declaration import Declaration, parse_declaration
+from steps.cluster.spec.profiles import parse_profile
 from tests.help.local.apiserver import ApiServer
 from tests.help.tiphys.helm import CHART, Helm, Object, Objects, by_name, helm, of_kind, parse
 from tiphys.clients.cluster import Address, Cluster
@@ -42,6 +43,9 @@ clusters:
     labels: {{tiphys.dev/backups: on, drills: allowed}}
     annotations: {{tiphys.dev/game-day: "drills=switchover,crash min-score=90", backup: "a\\n---\\nb: {{{{ c }}}}"}}
   plain: {{}}
+profiles:
+  default: {{datadirVolumeClaimTemplate: {{storageClassName: gp3}}, podSpec: {{priority: 1000000}}}}
+  anywhere: "podSpec: {{nodeSelector: null}}"
 commonLabels: {{cost-center: 4711, billable: true}}
 tolerations: [{json.dumps(TOLERATION)}]
 serviceAccount: {{annotations: {{eks.amazonaws.com/role-arn: "arn:aws:iam::1:role/a"}}}}
@@ -197,6 +201,14 @@ def test_settings_become_strings_and_keep_the_other_defaults(custom: Objects) ->
 def test_kill_switch_and_journals_are_not_rendered(custom: Objects) -> None:
     assert "drills" not in custom["ConfigMap", "tiphys-settings"]["data"]
     assert "data" not in custom["ConfigMap", "tiphys-drills"]
+
+
+def test_profiles_can_be_mappings_or_text(custom: Objects) -> None:
+    texts = custom["ConfigMap", "tiphys-profiles"]["data"]
+    assert {name: parse_profile(name, text) for name, text in texts.items()} == {
+        "default": {"datadirVolumeClaimTemplate": {"storageClassName": "gp3"}, "podSpec": {"priority": 1000000}},
+        "anywhere": {"podSpec": {"nodeSelector": None}},
+    }
 
 
 def test_clusters_are_declared_with_their_text_unchanged(custom: Objects) -> None:

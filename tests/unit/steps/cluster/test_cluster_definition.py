@@ -138,7 +138,7 @@ def test_refused_settings_create_no_objects() -> None:
         find=lambda *_: None,
         find_cluster=lambda _: None,
         all=lambda _: [],
-        create=lambda resource, _: created.append(resource),
+        create=lambda resource, body: created.append(resource) or body,
     )
     for settings in ("max_connections", "datadir=/tmp"):
         with pytest.raises(BadParameters, match="mycnf"):

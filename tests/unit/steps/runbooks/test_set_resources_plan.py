@@ -13,13 +13,13 @@ from steps.clients.kube.quantities import amount
 from steps.cluster.config.stored import StoredConfig
 from steps.cluster.health.servers import Server
 from steps.cluster.operator.resources import spec_fragment, with_resources
+from steps.cluster.spec.amounts import GIB, MIB, parse_cpu, parse_pool, resized
 from steps.cluster.spec.gitops import chart_values
 from steps.core.errors import BadParameters
 from steps.runbooks.set_resources.apply import pod_failure
 from steps.runbooks.set_resources.buffer_pool import Pool, config_with_old_pool, config_with_pool
 from steps.runbooks.set_resources.plan import Change, memory_warnings, pool_refusals, rounded_pool
 from steps.runbooks.set_resources.quota import quota_refusals
-from steps.runbooks.set_resources.sizes import GIB, MIB, parse_cpu, parse_pool, resized
 from tiphys.local.controllers.placement import place
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)

@@ -28,6 +28,7 @@ from steps.runbooks.restore.step import restore
 from steps.runbooks.verify_backup.prepare import read_manifest, with_manifest
 from tests.help.backups.sample_dump import SAMPLE_DUMP
 from tests.help.cluster.chart_cluster import RESOURCES, certificate, chart_cluster, placement
+from tests.help.cluster.profiles import set_profiles
 from tests.help.drills.journal import make_book
 from tests.help.mysql.releases import INSTALLED
 
@@ -255,3 +256,28 @@ def test_scratch_cluster_of_a_deleted_source_uses_its_account_only_if_that_is_sa
     assert spec.get("serviceAccountName") == ("shop-sa" if encrypted and dependencies else None)
     assert (spec["version"], spec["mycnf"]) == (INSTALLED, chart_cluster()["spec"]["mycnf"])
     assert spec["datadirVolumeClaimTemplate"]["resources"]["requests"]["storage"] == "200Gi"
+
+
+@pytest.mark.variation
+def test_copy_takes_another_class_less_memory_and_a_profile(kube, back_up):
+    source = chart_cluster()
+    source["spec"]["mycnf"] += "innodb_buffer_pool_size=24G\n"
+    back_up(source)
+    add_dependencies(kube)
+    set_profiles(kube, site={"imageRepository": "registry.example.com/mysql"})
+    values = {"memory": "2Gi", "storage_class": "slow", "profile": "site"}
+    size = run(find_backup, like="backup", dry_run=True, **values).size
+    assert "memory 2Gi" in size and "storage class slow" in size
+    assert_nothing_created(kube)
+    copy = deploy(kube, **values)
+    assert copy.spec["imageRepository"] == "registry.example.com/mysql"
+    claim = source["spec"]["datadirVolumeClaimTemplate"]
+    assert copy.spec["datadirVolumeClaimTemplate"] == claim | {"storageClassName": "slow"}
+    assert "24G" not in copy.mycnf and "wait_timeout=900" in copy.mycnf
+
+
+@pytest.mark.variation
+def test_dry_run_refuses_a_copy_that_could_not_start(kube, back_up):
+    back_up(chart_cluster())
+    with pytest.raises(Refused, match="Secret shop-ca"):
+        run(find_backup, like="backup", dry_run=True)

@@ -6,7 +6,7 @@ import re
 from copy import deepcopy
 from decimal import Decimal
 
-from steps.clients.kube.quantities import amount
+from steps.clients.kube.quantities import amount, is_quantity
 from steps.cluster.operator.resources import Resources
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters
@@ -24,6 +24,13 @@ def parse_cpu(text: str) -> str:
     if not 0 < millicores < 10**7 or millicores % 1:
         raise BadParameters(f"cpu: {text!r} is not an amount of CPU. Write cores or millicores, such as 2 or 500m.")
     return format_amount("cpu", millicores / 1000)
+
+
+def parse_memory(text: str) -> str:
+    """Return an amount of memory that is spelled as in Kubernetes. Raise BadParameters if it is out of range."""
+    if not (is_quantity(text) and 0 < amount(text) < 1 << 60):
+        raise BadParameters(f"memory: {text} is out of range. Write an amount such as 4Gi.")
+    return text
 
 
 def parse_pool(text: str) -> int:
