@@ -6,6 +6,9 @@ from collections.abc import Iterator
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
+from steps.cluster.spec.profiles import DEFAULT, PROFILES, parse_profile
+from steps.core.documents import lookup
+from steps.core.errors import BadParameters
 from tiphys.clients.objects import Kube, UnknownKind
 from tiphys.doctor.check_controllers import Controllers
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
@@ -42,17 +45,19 @@ def kinds(kube: Kube, part: Upstream) -> Finding:
 
 
 def storage_class(kube: Kube) -> Finding:
-    """Check that a default storage class exists for MySQL's volumes."""
+    """Check that MySQL's volumes have a storage class: that of the default profile, or the default one."""
     if kube.where.platform is not None:
         return Finding("storage-class", OK, "not needed on the local platform")
     fix = (
-        "mark a storage class as the default:",
+        "name a class in the default profile (docs/profiles.md), or mark one as the default:",
         kubectl(f"annotate storageclass NAME {DEFAULT_CLASS}=true"),
     )
     try:
         listed = kube.all(kube.resource("storage.k8s.io/v1", "StorageClass"))
     except (Forbidden, UnknownKind):
         return Finding("storage-class", WARNING, "you do not have permission to list storage classes")
+    if finding := _class_of_default_profile(kube, [item["metadata"]["name"] for item in listed]):
+        return finding
     defaults = [
         item["metadata"]["name"]
         for item in listed
@@ -63,6 +68,22 @@ def storage_class(kube: Kube) -> Finding:
     names = ", ".join(item["metadata"]["name"] for item in listed) or "none"
     text = f"no default storage class, so MySQL's volumes cannot be provisioned (available: {names})"
     return Finding("storage-class", ERROR, text, fix)
+
+
+def _class_of_default_profile(kube: Kube, classes: list[str]) -> Finding | None:
+    fix = ("correct the profile:", f"kubectl -n {kube.namespace} edit configmap {PROFILES}")
+    try:
+        text = lookup(existing.find(kube, "v1", "ConfigMap", PROFILES), "data", DEFAULT)
+        name = text and lookup(parse_profile(DEFAULT, text), "datadirVolumeClaimTemplate", "storageClassName")
+    except Forbidden:
+        return None
+    except BadParameters as error:
+        return Finding("storage-class", ERROR, str(error), fix)
+    if not name:
+        return None
+    if name in classes:
+        return Finding("storage-class", OK, f"{name}, from the default profile")
+    return Finding("storage-class", ERROR, f"the default profile names {name}, which does not exist", fix)
 
 
 def namespace(kube: Kube, operator: Controllers, *, with_bus: bool = True) -> Iterator[Finding]:
@@ -84,9 +105,9 @@ def namespace(kube: Kube, operator: Controllers, *, with_bus: bool = True) -> It
         return
     level = (live["metadata"].get("labels") or {}).get(ENFORCE, "")
     if level == "restricted" and not operator.is_stand_in:
-        text = f"{kube.namespace}: Pod Security level {level} rejects the MySQL pods of Oracle's operator"
+        text = f"{kube.namespace}: Pod Security level {level} rejects the default pods of Oracle's operator"
         label = kubectl(f"label --overwrite namespace {kube.namespace} {ENFORCE}=baseline")
-        yield Finding("namespace", WARNING, text, ("use the baseline level, which is enough for Tiphys:", label))
+        yield Finding("namespace", WARNING, text, ("deploy with profile=restricted, or use the baseline level:", label))
     else:
         yield Finding("namespace", OK, f"{kube.namespace}; Pod Security level: {level or 'not enforced'}")
     parent = existing.find(kube, "v1", "ConfigMap", applyset.PARENT)

@@ -213,6 +213,14 @@ def test_missing_default_storage_class_is_an_error(kube: Kube) -> None:
     kube.call("POST", path, manifest)
     found = check_cluster.storage_class(kube)
     assert found.level == "error" and "disks" in found.text
+    in_default = Kube(kube.cluster, "default")
+    for name, level in (("disks", "ok"), ("tapes", "error")):
+        data = {"default": f"datadirVolumeClaimTemplate: {{storageClassName: {name}}}"}
+        profiles = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "tiphys-profiles"}, "data": data}
+        created = kube.call("POST", "/api/v1/namespaces/default/configmaps", profiles)
+        found = check_cluster.storage_class(in_default)
+        assert found.level == level and name in found.text
+        in_default.delete(created)
     annotations = {"metadata": {"annotations": {check_cluster.DEFAULT_CLASS: "true"}}}
     kube.call("PATCH", f"{path}/disks", annotations, content_type=MERGE)
     assert check_cluster.storage_class(kube).level == "ok"
