@@ -5,7 +5,8 @@ from itertools import chain, islice
 
 from steps.backups.binlogs.impact.catalog import OWN_SCHEMAS
 from steps.backups.binlogs.impact.editor import edit_transaction
-from steps.backups.binlogs.impact.script import OMIT, OMIT_ROWS, UNCHANGED, Position, RowRule, Script
+from steps.backups.binlogs.impact.script import OMIT, OMIT_ROWS, UNCHANGED, Position, Rewrite, RowRule, Script
+from steps.backups.binlogs.impact.table_names import rewritten_rename
 from steps.backups.binlogs.statements.accounts import parse_account_change
 from steps.backups.binlogs.statements.query_event import is_begin, read_query
 from steps.backups.binlogs.statements.statement import MAINTENANCE, Statement, parse
@@ -33,26 +34,40 @@ class _WithoutOwnSchemas(Script):
 
 
 _FILTER_ROWS = _WithoutOwnSchemas(edits={_START: {}})
-_OMIT_STATEMENT = Script(edits={_START: {1: OMIT}})
 
 
 def for_standby(transaction: Transaction, checksum_bytes: int, accounts: Selection) -> Iterator[Event]:
     """Return a transaction's events without the changes to the source's own schemas and accounts. Its GTID stays."""
     events = plain_events(transaction.events, checksum_bytes)
-    head = list(islice(events, 2))
-    script: Script = _FILTER_ROWS
-    if statement := _statement(head[-1], checksum_bytes):
-        is_own = {str(name): name.schema in OWN_SCHEMAS for name in _objects(statement)}
-        if change := parse_account_change(statement):
-            is_own = {str(each): not accounts.user(each.user) for each in change.accounts}
-        if any(is_own.values()) and not all(is_own.values()):
-            names = ", ".join(name for name in is_own if not is_own[name])
-            raise Unappliable(
-                str(transaction.gtid), f"it changes {names} together with what each cluster has for itself"
-            )
-        if any(is_own.values()) or "TEMPORARY" in statement.modifiers:
-            script = _OMIT_STATEMENT
+    # The rest of a large statement is kept in a list, because it is read again when it is sent.
+    head = [Event(event.data, list(event.rest)) for event in islice(events, 2)]
+    statement = _statement(head[-1], checksum_bytes)
+    rewrite = _rewrite(statement, accounts, str(transaction.gtid)) if statement else None
+    script = _FILTER_ROWS if rewrite is None else Script(edits={_START: {1: rewrite}})
     return edit_transaction(script, _START, chain(head, events), checksum_bytes)
+
+
+def _rewrite(statement: Statement, accounts: Selection, gtid: str) -> Rewrite | None:
+    """Return the application's part of a statement, or None if that is the whole statement."""
+    is_own = {str(name): name.schema in OWN_SCHEMAS for name in _objects(statement)}
+    if change := parse_account_change(statement):
+        is_own = {str(each): not accounts.user(each.user) for each in change.accounts}
+    if not any(is_own.values()):
+        return OMIT if "TEMPORARY" in statement.modifiers else None
+    if all(is_own.values()):
+        return OMIT
+    if renames := _application_renames(statement):
+        return rewritten_rename(statement, renames)
+    names = ", ".join(name for name in is_own if not is_own[name])
+    raise Unappliable(gtid, f"it changes {names} together with what each cluster has for itself")
+
+
+def _application_renames(statement: Statement) -> list[tuple[Name, Name]]:
+    """Return the renames of a table swap without that of its marker, or nothing if they cannot be separated."""
+    crosses = any((old.schema in OWN_SCHEMAS) != (new.schema in OWN_SCHEMAS) for old, new in statement.renames)
+    if crosses:
+        return []
+    return [(old, new) for old, new in statement.renames if old.schema not in OWN_SCHEMAS]
 
 
 def changed_data(transaction: Transaction, checksum_bytes: int) -> str:
@@ -72,7 +87,7 @@ def changed_data(transaction: Transaction, checksum_bytes: int) -> str:
 def _statement(event: Event, checksum_bytes: int) -> Statement | None:
     if event.type != QUERY or is_begin(event, checksum_bytes):
         return None
-    query = read_query(Event(event.data), checksum_bytes)  # The rest of a large event can be read only once.
+    query = read_query(event, checksum_bytes)
     return parse(query.sql, query.schema, query.sql_mode)
 
 

@@ -96,7 +96,7 @@ def drop_tables(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
 
 def rename_tables(catalog: Catalog, step: Step, statement: Statement) -> Rewrite | None:
     """Analyze RENAME TABLE. Return None if the statement is sent unchanged."""
-    pairs = list(zip(statement.names[::2], statement.names[1::2], strict=True))
+    pairs = statement.renames
     tables = [catalog.source.get(old) for old, _ in pairs]
     done = [(old, new) for old, new in pairs if rename(catalog, step, old, new)]
     if done == pairs:
@@ -104,8 +104,13 @@ def rename_tables(catalog: Catalog, step: Step, statement: Statement) -> Rewrite
     if any(table and table.cause for table in tables):
         for table in filter(None, (catalog.copy.get(new) for _, new in done)):
             table.conflict(step.gtid, "renames it together with tables that the copy cannot rename")
-    renames = (" TO ".join(map(statement.written, pair)) for pair in done)
-    return Rewrite(f"RENAME TABLE {', '.join(renames)}") if done else OMIT
+    return rewritten_rename(statement, done)
+
+
+def rewritten_rename(statement: Statement, pairs: list[tuple[Name, Name]]) -> Rewrite:
+    """Return a RENAME TABLE statement with only some of its pairs of old and new names."""
+    renames = (" TO ".join(map(statement.written, pair)) for pair in pairs)
+    return Rewrite(f"RENAME TABLE {', '.join(renames)}") if pairs else OMIT
 
 
 def rename(catalog: Catalog, step: Step, old: Name, new: Name, *, possible: bool = True) -> bool:

@@ -47,6 +47,13 @@ class Statement:
         return None
 
     @property
+    def renames(self) -> list[tuple[Name, Name]]:
+        """The pairs of old and new names in RENAME TABLE. Other statements have none."""
+        if (self.verb, self.kind) != ("RENAME", "TABLE"):
+            return []
+        return list(zip(self.names[::2], self.names[1::2], strict=True))
+
+    @property
     def if_exists(self) -> str:
         """The text of this DROP statement, with IF EXISTS added if it is missing."""
         kind = next(token for token in self.body.tokens if token.word == self.kind)

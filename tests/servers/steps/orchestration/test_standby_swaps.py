@@ -1,0 +1,83 @@
+"""A standby's replay of table swaps, from a real archive into a second server."""
+
+from contextlib import closing
+from types import SimpleNamespace
+
+import pytest
+
+from steps.backups.dump_format.source import S3Source
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.binlog.events import CHUNK_BYTES
+from steps.orchestration._standby.changes import Unappliable
+from steps.orchestration._standby.replay import Replay
+from steps.orchestration._standby.source import Source
+from tests.help.backups.binlogs import plain_session, sql
+from tests.help.backups.sample_dump import restore
+from tests.help.mysql.group import ROOT
+from tests.help.mysql.server_state import differences, read_state
+from tests.help.waiting import eventually
+
+pytestmark = pytest.mark.both_versions
+
+ORDERS = ("CREATE TABLE app.orders (id INT PRIMARY KEY)", "INSERT INTO app.orders VALUES (1), (2), (3)")
+MARKER = ("CREATE SCHEMA tiphys", "CREATE TABLE tiphys.pending (id INT PRIMARY KEY)")
+
+
+def follow(source, copy):
+    """Apply the whole archive. The copy is not in a group, so it always counts as the primary."""
+    source.catch_up()
+    archive = Source(source.bucket, source.archive.history.name)
+    with plain_session(copy) as connection:
+        primary = SimpleNamespace(connection=connection, credentials=ROOT, has_role=lambda: True)
+        with closing(Replay(primary, archive, archive.extent.first.known)) as replay:
+            eventually(lambda: replay.advance(archive.goal(replay.position())))
+
+
+def assert_equal(source, copy):
+    wanted, found = (read_state(each.address, ROOT.user, ROOT.password) for each in (source.primary, copy))
+    for key, attributes in wanted.items():
+        if key[0] == "events":
+            attributes["status"] = "REPLICA_SIDE_DISABLED"
+    assert not differences(wanted, found)
+    assert not sql(copy, "SHOW SCHEMAS LIKE 'tiphys%'")
+
+
+def test_replaced_table(source, copy):
+    source.commit(*ORDERS)
+    name = source.back_up()
+    source.commit("DELETE FROM app.orders")
+    backup = S3Source(source.bucket, f"backups/{name}/")
+    restore_from(backup, Target(source.primary.address, ROOT), name=name, only=["app"], replace=True, parallel=1)
+    follow(source, copy)
+    assert sql(copy, "TABLE app.orders") == [(1,), (2,), (3,)]
+    assert_equal(source, copy)
+
+
+@pytest.mark.variation
+def test_replaced_schema_with_triggers_keys_and_programs(source, copy):
+    restore()
+    source.commit("DELETE FROM shop.orders WHERE no < 3", "CREATE TABLE shop.extra (id INT PRIMARY KEY)")
+    restore(only=["shop"], replace=True)
+    follow(source, copy)
+    assert_equal(source, copy)
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("padding", [1, CHUNK_BYTES], ids=["short", "as long as for thousands of tables"])
+def test_rename_with_unusual_names(source, copy, padding):
+    renames = f"orders TO `to`, `to` TO `größe, ``x`` TO y`,{' ' * padding}tiphys.pending TO tiphys.swapped"
+    source.commit(*ORDERS, *MARKER, "USE app", f"RENAME TABLE {renames}")
+    follow(source, copy)
+    assert_equal(source, copy)
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("move", ["tiphys.pending TO app.orders", "app.old TO tiphys.old"])
+def test_move_between_the_application_and_an_own_schema_stops_the_replay(source, copy, move):
+    source.commit(*ORDERS, *MARKER)
+    gtid = source.commit(f"RENAME TABLE app.orders TO app.old, {move}")
+    with pytest.raises(Unappliable) as stopped:
+        follow(source, copy)
+    assert stopped.value.gtid == str(gtid)
+    assert sql(copy, "SHOW TABLES IN app") == [("orders",)]
