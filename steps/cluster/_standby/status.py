@@ -80,6 +80,22 @@ def new_standby_advice(cluster: Cluster) -> advice.Advice:
     return role_of(cluster).following(name, reason, like=cluster.name)
 
 
+def replacement_advice(cluster: Cluster) -> list[advice.Advice]:
+    """Return the runs that replace a standby that has stopped, in their order."""
+    return [_backup_advice(role_of(cluster)), new_standby_advice(cluster)]
+
+
+def _backup_advice(role: Role) -> advice.Advice:
+    namespace, _, source = role.source.partition("/")
+    reason = "To replace the standby, first back up its source. One from an older backup would stop at the same point."
+    backup = submit("backup", reason, cluster=source)
+    if not role.location:
+        return backup
+    # Advice to submit a runbook means this installation, where the standby may have the same name as its source.
+    action = "Run this at the source's site. If the standby reads a mirror, wait until that has the backup."
+    return advice.manual(f"{action}\n{backup.command(namespace)}", reason)
+
+
 def judge_role(cluster: Cluster, now: float) -> list[Finding]:
     """Return nothing for a cluster that takes writes. Otherwise, the first finding has its role."""
     role = role_of(cluster)

@@ -13,7 +13,7 @@ from steps.clients.s3._time_limits import short_time_limits
 from steps.cluster import client
 from steps.cluster._standby.fence import Primary, admitting_operator, control_primary
 from steps.cluster._standby.role import FOLLOW, Phase, role_of
-from steps.cluster._standby.status import new_standby_advice, save_status, status_of
+from steps.cluster._standby.status import replacement_advice, save_status, status_of
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.resource import Cluster
@@ -146,7 +146,7 @@ class _Follower:
                     self._note_progress(source, position)
                     has_arrived = replay.advance(goal)
                     if has_arrived and goal.obstacle:
-                        raise StepError(goal.obstacle, advice=[new_standby_advice(self._cluster)])
+                        raise StepError(goal.obstacle, advice=replacement_advice(self._cluster))
                     if has_arrived or (position - start) & goal.gtids:
                         self._status = replace(self._status, failure="", cure="")
                     self._note_local_writes(local)
@@ -190,7 +190,7 @@ class _Follower:
 
     def _cures(self, error: StepError) -> list[advice.Advice]:
         action = f"Remove that cause. The follower tries again every {RETRY_SECONDS:.0f} s."
-        cures = [advice.manual(action, f"{_clause(error)}."), new_standby_advice(self._cluster)]
+        cures = [advice.manual(action, f"{_clause(error)}."), *replacement_advice(self._cluster)]
         if isinstance(error, Unappliable) and error.gtid:
             reason = "Skip the transaction. The standby lacks its changes, unless you repeat them at the source."
             cures.append(self._role.following(self._cluster.name, reason, advice.Risk.DATA_LOSS, skip_gtid=error.gtid))

@@ -11,7 +11,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster._standby.fence import Primary
 from steps.cluster._standby.role import Role
-from steps.cluster._standby.status import new_standby_advice, status_of
+from steps.cluster._standby.status import replacement_advice, status_of
 from steps.cluster.options import resubmit
 from steps.core.advice import Advice, offer
 from steps.core.errors import StepError, Temporary, TimedOut
@@ -54,7 +54,7 @@ class PlannedPromotion(Promotion):
                 refusals=[f"the source's archive cannot be read: {str(error).rstrip('.')}"], advice=[self._forcing()]
             )
         if reason := goal.obstacle or status_of(self.resource).failure:
-            advice = [new_standby_advice(self.resource), self._forcing()]
+            advice = [*replacement_advice(self.resource), self._forcing()]
             return Plan(refusals=[f"the standby cannot reach its source's last transaction: {reason}"], advice=advice)
         if self.dry_run:
             offer(resubmit(RUNBOOK.name, self.options, "The run waits for the demotion, so start it first."))
