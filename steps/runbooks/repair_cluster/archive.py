@@ -12,6 +12,7 @@ from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.core.errors import StepError
 from steps.core.threads import start_daemon
 
+NOT_ENABLED = "not enabled"
 ARCHIVE_SECONDS = 15.0
 """Timeout for reading the archive. The outage may have affected S3 too, and must not last longer because of that."""
 
@@ -19,7 +20,7 @@ ARCHIVE_SECONDS = 15.0
 def read_archived(cluster: Cluster) -> tuple[GtidSet | None, str]:
     """Return the transactions in a cluster's current binlog history, or None and the reason why they are unknown."""
     if cluster.labels.get(BINLOGS_LABEL) != "on":
-        return None, "not enabled"
+        return None, NOT_ENABLED
     try:
         return start_daemon(lambda: _read(cluster)).result(ARCHIVE_SECONDS)
     except TimeoutError:

@@ -9,9 +9,15 @@ from steps.cluster.repair.errant import find_errant
 from steps.cluster.repair.plan import SHOWN_CHARACTERS, Kind, Outsider, Plan, Request, describe_gtids
 from steps.cluster.repair.state import Survey
 from steps.core.report.text import counted, numbered, wrapped
+from steps.runbooks.repair_cluster.archive import NOT_ENABLED
 
 _DESCRIBED_GTIDS = re.compile(r"[\d,]+ transactions? \([^)]*\)")
 """Matches a result of `describe_gtids`."""
+_AFTER_FORK = (
+    "Every standby of this cluster then stops, and may have transactions that the cluster has lost. To replace it, run "
+    "backup on this cluster, and then create-standby with a new name. A mirror keeps the old history and copies the "
+    "new one, which may not be recoverable before that backup."
+)
 
 
 def describe_plan(survey: Survey, plan: Plan, archive_note: str, notes: Iterable[str]) -> str:
@@ -22,13 +28,14 @@ def describe_plan(survey: Survey, plan: Plan, archive_note: str, notes: Iterable
     lines += wrapped(f"binlog archive: {archive_note or _archive(survey, plan)}", "  ", indent=4)
     if plan.source and not plan.is_running:
         lines += [f"Start from {plan.source}, which has:", *(f"  {part}" for part in _gtid_lines(survey, plan.source))]
+    fork = [] if archive_note == NOT_ENABLED else _fork_warning(survey, plan)
     if plan.refusals:
         choices = [line for choice in plan.choices for line in _choice(*choice)]
-        return "\n".join([*lines, *_section("Refused:", plan.refusals), *choices, *notes])
+        return "\n".join([*lines, *_section("Refused:", plan.refusals), *choices, *fork, *notes])
     lines += numbered([*(action.text for action in plan.actions), "write through the Router"])
     lines += _section("Spreads to all members:", plan.spreads)
     lines += _section("Could be lost:", plan.losses)
-    return "\n".join([*lines, *describe_outsiders(plan.outsiders), *notes])
+    return "\n".join([*lines, *fork, *describe_outsiders(plan.outsiders), *notes])
 
 
 def scope(survey: Survey, plan: Plan) -> list[str]:
@@ -94,6 +101,19 @@ def _archive(survey: Survey, plan: Plan) -> str:
     if missing := survey.archived - survey.servers[plan.source].held:
         return f"has {describe_gtids(missing)} that {plan.source} lacks"
     return f"has nothing that {plan.source} lacks, but can lag behind"
+
+
+def _fork_warning(survey: Survey, plan: Plan) -> list[str]:
+    """Describe what the end of the binlog history means for a second site, if the repair can cause it."""
+    source = survey.servers.get(plan.source)
+    loses_archived = source and survey.archived and not source.held.contains(survey.archived)
+    if loses_archived:
+        return wrapped(f"Archived transactions are lost, so the binlog history ends (a fork). {_AFTER_FORK}", indent=0)
+    plans = [plan, *(each for _, each in plan.choices)]
+    may_lose_archived = any(each.losses and not each.is_running for each in plans)
+    if may_lose_archived:
+        return wrapped(f"If a lost transaction was archived, the binlog history ends (a fork). {_AFTER_FORK}", indent=0)
+    return []
 
 
 def _section(title: str, items: Iterable[str]) -> list[str]:

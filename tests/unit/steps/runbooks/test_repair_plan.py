@@ -288,6 +288,23 @@ def test_archive_that_is_ahead_needs_accept() -> None:
     assert not refusal(state)
 
 
+@pytest.mark.parametrize("asked", [Request(), ACCEPT], ids=["refused", "accepted"])
+@pytest.mark.parametrize(
+    ("state", "note", "warning"),
+    [
+        (survey(server(A), server(B), STOPPED, archived=gtids(12)), "", "so the binlog history ends"),
+        (survey(server(A), server(B), STOPPED), "not read", "If a lost transaction was archived"),
+        (survey(server(A), server(B, executed=gtids(10, ERRANT)), server(C)), "", "If a lost transaction was archived"),
+        (survey(server(A), server(B), STOPPED), "not enabled", ""),
+        (survey(server(A), server(B), server(C), archived=gtids(10)), "", ""),
+    ],
+)
+def test_plan_explains_a_fork_for_standbys_and_mirrors(state, note, warning, asked) -> None:
+    text = " ".join(describe_plan(state, make_plan(state, asked), note, []).split())
+    assert warning in text
+    assert ("standby" in text) == ("mirror" in text) == bool(warning)
+
+
 def test_empty_server_is_never_the_source_and_its_predecessor_may_need_fencing() -> None:
     empty = server("new", executed=GtidSet(), group_name="", registered={}, uptime=1)
     state = survey(server(A), server(B), empty)
