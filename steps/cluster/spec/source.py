@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
 from typing import Any
 
+from steps.cluster.policy.declaration import DOMAIN, LABELS
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL, drills_of
 from steps.cluster.spec.secrets import without_secrets
@@ -30,6 +31,9 @@ All other fields are dropped, including any that a future operator version adds.
 _NEVER_MISSED = ("secretName", "initDB", "baseServerId")
 """Spec fields that are silently left out of a copy, because each cluster needs its own values for them."""
 
+_ANNOTATIONS = tuple(DOMAIN + name for name in ("backup", "weekly-backup", "backup-schedule", "archive-binlogs"))
+"""The annotations that are recorded. The others can delete data or name another site, so a bucket must not set them."""
+
 _OBJECTS = re.compile(
     r"(router\.)?(podSpec|podLabels|podAnnotations)|(router\.)?podSpec\.(containers|initContainers|volumes)\[\]"
     r"|keyring\.\w+|keyring\.\w+\.storage|service\.(annotations|labels)|logs\.\w+|imagePullSecrets\[\]"
@@ -49,6 +53,9 @@ class SourceSpec:
         environment: Value of its environment label, or empty if it has none.
         drills: "allowed" or "forbidden".
         omitted: Paths of the source cluster's fields and values that were left out of `spec`.
+        labels: Its labels that configure Tiphys, or None if an older backup did not record them.
+        annotations: Its annotations that configure backups and archiving.
+        secret: Name of its root Secret, or empty if it is unknown.
     """
 
     name: str
@@ -56,6 +63,9 @@ class SourceSpec:
     environment: str = ""
     drills: str = "forbidden"
     omitted: tuple[str, ...] = ()
+    labels: Mapping[str, str] | None = None
+    annotations: Mapping[str, str] = field(default_factory=dict)
+    secret: str = ""
 
     @classmethod
     def of(cls, cluster: Cluster) -> SourceSpec:
@@ -67,6 +77,9 @@ class SourceSpec:
             environment=str((metadata.get("labels") or {}).get(ENVIRONMENT_LABEL, "")),
             drills=drills_of(cluster),
             omitted=tuple(key for key, value in spec.items() if value and key not in (*FIELDS, *_NEVER_MISSED)),
+            labels=_only(LABELS, cluster.labels),
+            annotations=_only(_ANNOTATIONS, cluster.annotations),
+            secret=str(spec.get("secretName", "")),
         )
 
     @property
@@ -91,6 +104,9 @@ class SourceSpec:
             "drills": self.drills,
             "omitted": [*self.omitted, *withheld],
             "spec": spec,
+            "labels": self.labels,
+            "annotations": self.annotations,
+            "secretName": self.secret,
         }
 
     @classmethod
@@ -107,7 +123,14 @@ class SourceSpec:
             environment=document.get("environment", ""),
             drills="allowed" if document.get("drills") == "allowed" else "forbidden",
             omitted=tuple(map(str, document.get("omitted", ()))),
+            labels=None if document.get("labels") is None else _only(LABELS, document["labels"]),
+            annotations=_only(_ANNOTATIONS, document.get("annotations")),
+            secret=str(document.get("secretName", "")),
         )
+
+
+def _only(keys: Iterable[str], values: Any) -> dict[str, str]:
+    return {key: values[key] for key in keys if isinstance(lookup(values, key), str)}
 
 
 def invalid_paths(document: Any) -> Iterator[str]:
