@@ -81,6 +81,20 @@ class OldServer:
             raise Temporary(f"SQL as {USER} in pod {self.pod} failed: {message}")
         return [line.split("\t") for line in result.stdout.splitlines()]
 
+    def _change(self, *statements: str, secrets: Sequence[str] = ()) -> None:
+        """Run unlogged statements. Scheduled events must not write meanwhile or later, or the servers would diverge."""
+        ((read_only, scheduler),) = self.run("SELECT @@super_read_only, @@event_scheduler")
+        before = list(_UNLOGGED)
+        after = ["SET GLOBAL super_read_only = ON"] if read_only == "1" else []
+        if scheduler == "ON":
+            before.insert(0, "SET GLOBAL event_scheduler = OFF")
+            after.append("SET GLOBAL event_scheduler = ON")
+        try:
+            self.run(*before, *statements, *after, secrets=secrets)
+        except Temporary:
+            self.run(*after)
+            raise
+
     def accepts_login(self, credentials: Credentials) -> bool | None:
         """Return whether an account can log in over the network, or None if the server does not respond."""
         import mysql.connector
@@ -106,7 +120,7 @@ class OldServer:
     def set_password(self, credentials: Credentials) -> None:
         """Set an account's password to the one in `credentials`."""
         statement = f"ALTER USER {literal(credentials.user)}@'%' IDENTIFIED BY {literal(credentials.password)}"
-        self.run(*_UNLOGGED, statement, secrets=[credentials.password, literal(credentials.password)])
+        self._change(statement, secrets=[credentials.password, literal(credentials.password)])
 
     def let_operator_in(self, operator: Credentials, *, starts_group: bool) -> None:
         """Prepare the server so that the operator can add it to a new cluster.
@@ -119,13 +133,15 @@ class OldServer:
             starts_group: Whether the operator bootstraps the group on this server.
         """
         self._stop_copying()  # A killed run may have left the replication channel behind.
-        self.run(*_UNLOGGED, _DROP_COPIER)
+        self._change(_DROP_COPIER)
         # A member with an empty volume replays the whole binary log, which recreates the old cluster's metadata schema.
         # On the server that bootstraps the group, write DROP SCHEMA to the binary log, so that new members replay it.
         logged = f"SET sql_log_bin = {int(starts_group)}"
-        self.run(*_UNLOGGED, logged, f"DROP SCHEMA IF EXISTS {METADATA}")
+        self._change(logged, f"DROP SCHEMA IF EXISTS {METADATA}")
         # Operator 9.3 and later give the account a new name in each cluster, so the old data may lack it.
-        self.run(*_UNLOGGED, *create_admin_statements(operator.user))
+        self._change(*create_admin_statements(operator.user))
+        if starts_group:
+            self.run("SET GLOBAL super_read_only = OFF")  # From here on, its writes reach all members.
         self.set_password(operator)
 
     def copy(self, source: OldServer, gtids: str) -> str:
@@ -145,11 +161,11 @@ class OldServer:
         )
         self._stop_copying()
         try:
-            source.run(*_UNLOGGED, *create_copier, secrets=[password])
+            source._change(*create_copier, secrets=[password])
             return "; ".join(row[0] for row in self.run(*start_copying, secrets=[password]))
         finally:
             self._stop_copying()
-            source.run(*_UNLOGGED, _DROP_COPIER)
+            source._change(_DROP_COPIER)
 
     def _stop_copying(self) -> None:
         """Remove the replication channel. MySQL Shell refuses to create a cluster on a server that is a replica."""

@@ -15,13 +15,14 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
+from steps.cluster.client import CLUSTER_LABEL, Kube
 from steps.cluster.operator.accounts import operator_login
 from steps.cluster.operator.old_server import USER, OldServer
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import claim_name, pod_name
 from steps.cluster.topology import server_addresses
 from steps.cluster.waiting import ClusterSnapshot
+from steps.core.documents import lookup
 from steps.core.errors import Refused
 from steps.core.log import log
 
@@ -45,6 +46,24 @@ def unused_claims(kube: Kube, cluster: str, servers: int) -> list[str]:
     return [name for name in leftover_claims(kube, cluster, MOST_SERVERS) if name not in used]
 
 
+def earlier_claims(kube: Kube, cluster: str, existing: Cluster | None) -> list[Object]:
+    """Return a cluster's claims that are older than its InnoDBCluster, or all of them if that does not exist."""
+    claims = _claims(kube, cluster, MOST_SERVERS)
+    if existing is None:
+        return claims
+    created = existing["metadata"]["creationTimestamp"]
+    return [claim for claim in claims if claim["metadata"]["creationTimestamp"] < created]
+
+
+def servers_for(claims: Sequence[Object]) -> int:
+    """Return the number of servers that a cluster needs in order to use all of these claims."""
+    return 1 + max(int(name_of(claim).rpartition("-")[2]) for claim in claims)
+
+
+def clusters_with_claims(kube: Kube) -> set[str]:
+    return {claim["metadata"]["labels"][CLUSTER_LABEL] for claim in kube.all("persistentvolumeclaims", CLUSTER_LABEL)}
+
+
 def describe_old_data(cluster: str, claims: Sequence[str]) -> str:
     """Return the warning that a new cluster starts with old data, with instructions for getting an empty cluster."""
     return (
@@ -60,10 +79,16 @@ def claim_of(pod: str) -> str:
 
 
 def _claims(kube: Kube, cluster: str, servers: int) -> list[Object]:
-    """Return the volume claims of a cluster's servers, without those that are being deleted."""
+    """Return the volume claims of a cluster's servers, without those that are empty or being deleted."""
     names = {claim_name(cluster, ordinal) for ordinal in range(servers)}
-    claims = kube.all("persistentvolumeclaims")
-    return [claim for claim in claims if name_of(claim) in names and not is_terminating(claim)]
+    claims = [claim for claim in kube.all("persistentvolumeclaims") if name_of(claim) in names]
+    return [claim for claim in claims if _may_hold_data(claim) and not is_terminating(claim)]
+
+
+def _may_hold_data(claim: Object) -> bool:
+    """Return whether a claim has been bound, or asks for an existing volume or a snapshot."""
+    asks_for_data = any(lookup(claim, "spec", key) for key in ("volumeName", "selector", "dataSource", "dataSourceRef"))
+    return asks_for_data or lookup(claim, "status", "phase") != "Pending"
 
 
 def newest(missing: MissingTransactions, pods: Sequence[str]) -> str:
@@ -120,12 +145,8 @@ class OldVolumes:
     @classmethod
     def of(cls, kube: Kube, resource: Cluster, root: Credentials, servers: int) -> OldVolumes:
         """Find the servers whose claims were created before the InnoDBCluster."""
-        cluster, created = resource.name, str(resource["metadata"]["creationTimestamp"])
-        old_claims = {
-            name_of(claim)
-            for claim in _claims(kube, cluster, servers)
-            if claim["metadata"]["creationTimestamp"] < created
-        }
+        cluster = resource.name
+        old_claims = {name_of(claim) for claim in earlier_claims(kube, cluster, resource)}
         pods = [pod_name(cluster, ordinal) for ordinal in range(servers)]
         return cls(kube, cluster, root, [pod for pod in pods if claim_of(pod) in old_claims])
 
@@ -139,6 +160,8 @@ class OldVolumes:
             Refused: Transactions would be lost.
         """
         members = {member.pod for member in snapshot.topology.members}
+        if members and not snapshot.cluster.is_initialized:
+            members = set()  # This may be the earlier cluster's group, in which the operator has no account.
         if all(pod in members for pod in self.pods):
             return ""
         try:
@@ -156,6 +179,9 @@ class OldVolumes:
             return ""
         states = {pod: server.state() for pod, server in servers.items()}
         group = [pod for pod, (_, in_group) in states.items() if in_group]
+        is_earlier_group = bool(group) and all(logins.get(pod) is False for pod in group)
+        if is_earlier_group and not snapshot.cluster.is_initialized:
+            return _stop_group([servers[pod] for pod in group], snapshot)
         refusing = [pod for pod, accepted in logins.items() if not accepted and pod not in group]
         if empty := [pod for pod in refusing if not states[pod][0]]:
             # A server without any transactions had an empty volume, and is still being initialized.
@@ -203,6 +229,14 @@ class OldVolumes:
                 log("transaction-copy-failed", pod=pod, source=source, error=error)
                 self.not_copied.add(pod)
         return f"copying transactions from {source} to {', '.join(copying)}" if copying else ""
+
+
+def _stop_group(members: Sequence[OldServer], snapshot: ClusterSnapshot) -> str:
+    """Stop a group that was started without the operator. The primary is last, so that no other member takes writes."""
+    primary = snapshot.topology.primary.pod if snapshot.topology.primary else ""
+    for server in sorted(members, key=lambda server: server.pod == primary):
+        server.run("STOP GROUP_REPLICATION")
+    return "stopping the group of the earlier cluster, which the operator cannot manage"
 
 
 def compare(server: OldServer, gtids: Mapping[str, str]) -> dict[tuple[str, str], str]:

@@ -158,7 +158,7 @@ ACCOUNTS_BY_MODULE = {
     "cluster/spec/quota.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, "tiphys-clones"],
     "cluster/restarts/down_members.py": [SET_RESOURCES, "tiphys-resizes", CONFIG, UPGRADES, REAP],
     "cluster/operator/old_server.py": [RUNBOOKS],
-    "cluster/operator/old_volumes.py": [RUNBOOKS],
+    "cluster/operator/old_volumes.py": [RUNBOOKS, INCIDENTS, "tiphys-repairs"],
     "cluster/spec/references.py": [RUNBOOKS, VERIFICATIONS],
     "backups/like.py": [RUNBOOKS],
     "backups/physical/seeding/choice.py": [RUNBOOKS],

@@ -11,7 +11,7 @@ USUAL = ClusterRequest(3, 2)
 
 def test_claims_of_an_earlier_cluster_are_reported(kube: Kube) -> None:
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-    claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "spec": spec}
+    claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "spec": {**spec, "volumeName": "bound"}}
     assert leftover_claims(kube, "demo", 3) == []
     for name in ("datadir-demo-0", "datadir-demo-1", "datadir-demo-7", "datadir-demo-x-2", "uploads"):
         kube.create("persistentvolumeclaims", {**claim, "metadata": {"name": name}})

@@ -14,6 +14,7 @@ import pytest
 from steps.clients.kube.api import ExecResult
 from steps.clients.mysql.connection import Credentials, query
 from steps.cluster.client import Kube
+from steps.cluster.operator.old_server import OldServer
 from steps.cluster.operator.old_volumes import OldVolumes, newest, refusal
 from steps.cluster.resource import Cluster
 from steps.cluster.waiting import ClusterSnapshot
@@ -22,6 +23,7 @@ from steps.runbooks.scale_cluster import step as scale
 from steps.runbooks.scale_cluster.plan import Action
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import ROOT, SCHEMA, Server, mysql_group
+from tests.help.waiting import eventually
 from tiphys.local.mysql import packages as mysql_packages
 
 HOST = own_subnet(85)
@@ -65,9 +67,10 @@ class FakeKube:
         return {"clusterAdminUsername": OPERATOR.user, "clusterAdminPassword": OPERATOR.password}
 
 
-def snapshot() -> ClusterSnapshot:
+def snapshot(first_host: int = 1) -> ClusterSnapshot:
     pods = [
-        {"metadata": {"name": pod}, "status": {"podIP": f"{HOST}.{number}"}} for number, pod in enumerate(PODS, start=1)
+        {"metadata": {"name": pod}, "status": {"podIP": f"{HOST}.{number}"}}
+        for number, pod in enumerate(PODS, start=first_host)
     ]
     return cast(ClusterSnapshot, SimpleNamespace(servers=pods, topology=SimpleNamespace(members=())))
 
@@ -166,6 +169,34 @@ def test_diverged_servers_are_refused(servers: list[Server]) -> None:
     ):
         old.adopt(snapshot())
     assert old.adopted == []
+
+
+@pytest.mark.variation
+def test_scheduled_event_cannot_write_on_a_server_that_waits_for_the_group(servers: list[Server]) -> None:
+    server = servers[1]
+    event = "CREATE EVENT kept.tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO kept.t VALUES (UNIX_TIMESTAMP())"
+    run_sql(server, "SET GLOBAL event_scheduler=ON", event, "SET GLOBAL super_read_only=ON")
+    before = run_sql(server, "SELECT @@gtid_executed")
+    OldServer(cast(Kube, FakeKube(servers)), PODS[1], "").let_operator_in(OPERATOR, starts_group=False)
+    assert run_sql(server, "DO SLEEP(2)", "SELECT @@gtid_executed") == before
+    run_sql(server, "SET GLOBAL super_read_only=OFF")
+    eventually(lambda: run_sql(server, "SELECT @@gtid_executed") != before, "the event to run again")
+    run_sql(server, "DROP EVENT kept.tick")
+
+
+@pytest.mark.variation
+def test_group_is_stopped_only_if_the_operator_has_not_created_it(tmp_path) -> None:
+    with mysql_group(tmp_path, [f"{HOST}.3", f"{HOST}.4"]) as group:
+        run_sql(group[0], "CREATE USER localroot@localhost", "GRANT ALL ON *.* TO localroot@localhost")
+        eventually(lambda: run_sql(group[1], "SELECT 1 FROM mysql.user WHERE user = 'localroot'"))
+        kube = cast(Kube, FakeKube(group))
+        seen: Any = snapshot(first_host=3)
+        seen.topology.members = [SimpleNamespace(pod=pod) for pod in PODS]
+        seen.topology.primary = seen.topology.members[0]
+        for status, keeps_running in (({"createTime": "2026-01-01T00:00:00Z"}, True), ({}, False)):
+            seen.cluster = Cluster(status=status)
+            OldVolumes(kube, "demo", ROOT, PODS).adopt(seen)
+            assert [OldServer(kube, pod, "").state()[1] for pod in PODS] == [keeps_running] * 2
 
 
 def test_newest_server_has_the_transactions_of_all_others() -> None:
