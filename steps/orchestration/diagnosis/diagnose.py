@@ -21,6 +21,7 @@ from steps.cluster.waiting import ClusterSnapshot, read_cluster
 from steps.core.advice import Advice
 from steps.orchestration.diagnosis import causes, group
 from steps.orchestration.diagnosis._sessions import read_session_causes
+from steps.orchestration.diagnosis.deleted import recreated_cluster
 from steps.orchestration.diagnosis.resources import read_resources
 
 _CONSEQUENCES = (
@@ -78,7 +79,8 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
     cluster, credentials, namespace = snapshot.cluster, login.credentials, kube.namespace
     survey = Surveyor(kube, cluster.name, credentials).survey()
     resources = read_resources(kube, cluster, credentials, survey)
-    secret = causes.rejected_secret(cluster, login)
+    recreated = recreated_cluster(kube, cluster)
+    secret = [] if recreated else causes.rejected_secret(cluster, login)  # deploy-cluster also sets root's password.
     # A rejected root Secret prevents a repair only if the operator's account cannot be used either.
     blocking_secret = [] if login.is_operator else secret
     bypassed_secret = secret if login.is_operator else []
@@ -86,6 +88,7 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
     obstacles = [
         *blocking_secret,
         *resources.exhausted.values(),
+        *recreated,
         *causes.blocked_primary(survey, namespace, sessions.members),
         *sessions.stalls,
         *judge_saturation(snapshot.topology, namespace),

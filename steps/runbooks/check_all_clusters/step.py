@@ -13,8 +13,9 @@ from steps.clients.s3._time_limits import short_time_limits
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.health.declared import judge_missing
-from steps.cluster.health.finding import CRITICAL
-from steps.cluster.policy.declared import read_declarations
+from steps.cluster.health.finding import CRITICAL, WARNING, Finding
+from steps.cluster.operator.old_volumes import clusters_with_claims
+from steps.cluster.policy.declared import Declarations, read_declarations
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.innodbcluster import CREATED_BY_ANNOTATION, SCRATCH_LABEL
 from steps.core import polling
@@ -23,6 +24,7 @@ from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
 from steps.orchestration.auto_repair.start import start_after_check
+from steps.orchestration.diagnosis.deleted import deleted_cluster
 from steps.orchestration.incidents.new_primary import notice_new_primary
 from steps.orchestration.inspection import triggers
 from steps.orchestration.inspection.examine import examine
@@ -56,7 +58,8 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     with short_time_limits():
         backups = read_backups([*resources, *absent])
         mirrors = [(each.name, finding) for each in absent for finding in check_mirrors(each, backups)]
-    missing = [*judge_missing(declarations, existing), *triggers.check(kube, os.environ.get("TIPHYS_WORKFLOW", ""))]
+    missing = _missing_clusters(kube, declarations, existing)
+    missing += triggers.check(kube, os.environ.get("TIPHYS_WORKFLOW", ""))
     missing += mirrors
     for name, finding in missing:
         log_finding(name, finding)
@@ -82,6 +85,18 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     if refusals:
         raise Refused(" ".join(refusals), outputs)
     return outputs
+
+
+@short_time_limits()
+def _missing_clusters(kube: Kube, declarations: Declarations, existing: list[Cluster]) -> list[tuple[str, Finding]]:
+    """Report the clusters of which only volumes or a declaration remain. An undeclared one may be gone on purpose."""
+    declared = declarations.missing(existing)
+    findings = dict(judge_missing(declarations, existing))
+    # The clusters are listed again, because one may have been created since.
+    for name in sorted(clusters_with_claims(kube) - {each.name for each in kube.clusters()}):
+        for finding in deleted_cluster(kube, name, CRITICAL if name in declared else WARNING):
+            findings[name] = finding
+    return list(findings.items())
 
 
 def _is_unfinished(kube: Kube, cluster: Cluster) -> bool:

@@ -15,6 +15,7 @@ from steps.cluster.policy.declared import read_declarations, with_declared
 from steps.core import polling
 from steps.core.declare import option, step, target_options
 from steps.core.log import log
+from steps.orchestration.diagnosis.deleted import deleted_cluster
 from steps.orchestration.inspection.examine import CheckedCluster, examine
 from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, log_finding, log_findings, write_reports
 from steps.orchestration.schedules._mirrors import absent_cluster
@@ -36,12 +37,19 @@ def check_cluster(namespace: str, cluster: str, fail_on: str, print_json: bool) 
     """
     started = polling.now()
     kube = client.connect(namespace)
-    if kube.find_cluster(cluster) is None and (mirrors := _check_only_mirrors(kube, cluster)):
-        return write_reports([], fail_on, print_json, [(cluster, each) for each in mirrors], started=started)
+    if kube.find_cluster(cluster) is None and (findings := _check_absent(kube, cluster)):
+        return write_reports([], fail_on, print_json, [(cluster, each) for each in findings], started=started)
     return write_reports([check_one(kube, cluster)], fail_on, print_json, started=started)
 
 
 @short_time_limits()
+def _check_absent(kube: Kube, cluster: str) -> list[Finding]:
+    findings = [*deleted_cluster(kube, cluster), *_check_only_mirrors(kube, cluster)]
+    for finding in findings:
+        log_finding(cluster, finding)
+    return findings
+
+
 def _check_only_mirrors(kube: Kube, cluster: str) -> list[Finding]:
     """Check the pulled mirrors of another site's cluster. A pushed one must not make a lost cluster look healthy."""
     declarations = read_declarations(kube)
@@ -53,8 +61,6 @@ def _check_only_mirrors(kube: Kube, cluster: str) -> list[Finding]:
         seen = f"there is no InnoDBCluster {cluster}, but this namespace has its own backups of one"
         action = "restore it, or remove its backups if it was deleted on purpose"
         findings.insert(0, Finding("cluster", CRITICAL, seen, "a local cluster of this name may be lost", action))
-    for finding in findings:
-        log_finding(cluster, finding)
     return findings
 
 

@@ -2,14 +2,36 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from contextlib import closing
+from dataclasses import dataclass, field, replace
 from typing import Any
 
+from steps.backups.binlogs.archive.documents import FOLDER
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.source import S3Source, read_all
+from steps.backups.like import sized_like
+from steps.clients.kube.api import Object
+from steps.clients.kube.kubectl import kubectl
+from steps.clients.mysql.option_file import settings_of
+from steps.clients.s3._time_limits import short_time_limits
+from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
+from steps.cluster.operator.old_volumes import earlier_claims, servers_for
+from steps.cluster.policy.declaration import DRILLS, ENVIRONMENT, JOIN_GUARD
+from steps.cluster.policy.declared import with_declared
 from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import ClusterRequest
+from steps.cluster.spec import innodbcluster
+from steps.cluster.spec.copy import spec_for
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL, CREATED_BY_ANNOTATION, DEFAULT_REQUEST, ClusterRequest
+from steps.cluster.spec.references import excessive_access, exists, missing_objects
 from steps.cluster.spec.source import SourceSpec
+from steps.core.advice import manual
+from steps.core.errors import Refused, StepError
+from steps.orchestration.diagnosis.deleted import ask_for_version, newest_backup
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -20,7 +42,7 @@ class Earlier:
         request: The request, with the earlier cluster's size and version in place of the defaults.
         source: The spec to copy, or None if it is unknown or the InnoDBCluster exists.
         labels: The labels that neither the request, the InnoDBCluster nor its declaration sets.
-        annotations: Likewise, the annotations with settings, such as the retention of backups.
+        annotations: Likewise, the annotations with settings, such as the backup schedule.
         secret: Name of the earlier cluster's root Secret if it still exists, or else an empty string.
     """
 
@@ -44,6 +66,143 @@ class Earlier:
                 document.setdefault("metadata", {}).setdefault(section, {}).update(values)
 
 
+@dataclass(frozen=True, kw_only=True)
+class _Record:
+    """What the bucket has about the earlier cluster. `note` tells the user where it is from, or why it is empty."""
+
+    note: str
+    version: str = ""
+    source: SourceSpec | None = None
+    labels: Mapping[str, str] = field(default_factory=dict)
+    is_authenticated: bool = False
+
+
 def find_earlier(kube: Kube, cluster: str, existing: Cluster | None, request: ClusterRequest) -> Earlier | None:
-    """Return what the deployment takes over, or None if it does not bring back a deleted cluster."""
-    return None
+    """Return what the deployment takes over, or None if it does not bring back a deleted cluster.
+
+    Raises:
+        Refused: The version of the volumes is unknown, or the recorded spec cannot be used.
+    """
+    if existing and existing.is_initialized and not _is_retry(existing):
+        return None
+    claims = earlier_claims(kube, cluster, existing)
+    if not claims:
+        return None
+    try:
+        record = _read_record(kube.namespace, cluster, claims)
+    except StepError as error:  # The volumes have the data, so the cluster must be able to start without its bucket.
+        record = _Record(note=f"The backups of {cluster} cannot be read: {str(error).rstrip('.')}")
+    current = with_declared(kube, existing or Cluster(metadata={"name": cluster}))
+    defaults = {} if existing or record.source else {ENVIRONMENT: "production", DRILLS: "forbidden"}
+    labels = _without({**defaults, **record.labels}, {**current.labels, **request.labels})
+    request = sized_like(SourceSpec.of(existing), request) if existing else _sized(request, record.source, claims)
+    request = replace(request, join_guard=labels.get(JOIN_GUARD, request.join_guard))
+    if existing and _has_settings(existing, request):
+        request = replace(request, mycnf="")  # An earlier attempt has merged them with the recorded settings.
+    annotations = _without(record.source.annotations, current.annotations) if record.source else {}
+    earlier = Earlier(request=request, labels=labels, annotations=annotations, warnings=[record.note])
+    if existing:
+        return _for_existing_resource(existing, earlier, record, servers_for(claims))
+    return _for_new_resource(kube, cluster, earlier, record)
+
+
+def _is_retry(existing: Cluster) -> bool:
+    return existing.annotations.get(CREATED_BY_ANNOTATION) == os.environ.get("TIPHYS_WORKFLOW", "")
+
+
+def _has_settings(existing: Cluster, request: ClusterRequest) -> bool:
+    return settings_of(innodbcluster.my_cnf(request.mycnf)).items() <= settings_of(existing.mycnf).items()
+
+
+def _without(recorded: Mapping[str, str], decided: Mapping[str, str]) -> dict[str, str]:
+    return {key: value for key, value in recorded.items() if value and key not in decided}
+
+
+def _sized(request: ClusterRequest, source: SourceSpec | None, claims: Sequence[Object]) -> ClusterRequest:
+    """Replace the default size. The claims count too, because the cluster may have grown since its backup."""
+    sized = sized_like(source, request) if source else request
+    if request.servers == DEFAULT_REQUEST.servers:
+        sized = replace(sized, servers=max(sized.servers, servers_for(claims)))
+    if request.storage == DEFAULT_REQUEST.storage:
+        sized = replace(sized, storage=claims[0]["spec"]["resources"]["requests"]["storage"])
+    return sized
+
+
+@short_time_limits()
+def _read_record(namespace: str, cluster: str, claims: Sequence[Object]) -> _Record:
+    if not os.environ.get("S3_BUCKET"):
+        return _Record(note=f"No bucket is configured, so {cluster} has no backup")
+    with closing(Bucket.from_environment(connections=32)) as bucket:
+        backup = newest_backup(read_catalog(bucket, leftovers=False), cluster, namespace, claims)
+        # Older backups lack this label, and archiving may have begun after the backup. A recorded "off" overrides it.
+        labels = {BINLOGS_LABEL: "on"} if bucket.folders(f"{FOLDER}/{namespace}/{cluster}/") else {}
+        if backup is None:
+            return _Record(note=f"There is no backup of the volumes of {cluster}", labels=labels)
+        manifest = Manifest.parse(read_all(S3Source(bucket, backup_prefix(backup.name)), MANIFEST), physical=True)
+    source = SourceSpec.parse(manifest.cluster_spec, backup.name) if manifest.cluster_spec else None
+    if source:
+        labels |= source.labels or {ENVIRONMENT: source.environment, DRILLS: source.drills}
+    note = f"{cluster} takes its settings from backup {backup.name}, without any later change"
+    if source is None or source.labels is None:
+        note += ". That backup is too old to record labels such as backups and protected, so set them again"
+    version = innodbcluster.version_for(manifest.server_version)
+    return _Record(note=note, version=version, source=source, labels=labels, is_authenticated=bool(manifest.encryption))
+
+
+def _for_existing_resource(existing: Cluster, earlier: Earlier, record: _Record, volumes: int) -> Earlier:
+    """Refuse to leave out members of the earlier cluster. Further volumes may only be left from a scale-down."""
+    name, servers = existing.name, existing.server_count
+    needed = earlier.request.servers
+    is_size_chosen = CREATED_BY_ANNOTATION in existing.annotations
+    if record.source and not is_size_chosen:
+        needed = max(needed, min(record.source.servers, volumes))
+    if needed > servers:
+        # The operator ignores a changed spec until it has created the group (on_spec in operator_cluster.py of 9.3).
+        patch = f"{name} -n {existing.namespace} --type=merge -p"
+        lines = [
+            f"Set instances to {needed} in its manifest, run these commands, and then run check-cluster:",
+            kubectl(f"""patch innodbcluster {patch} '{{"spec":{{"instances":{needed}}}}}'"""),
+            kubectl(f"""patch statefulset {patch} '{{"spec":{{"replicas":{needed}}}}}'"""),
+        ]
+        reason = f"{name} needs {needed} servers instead of {servers}, because any old volume may have the last rows"
+        raise Refused.because([reason], advice=[manual("\n".join(lines), f"{reason}.")])
+    if volumes > servers:
+        warning = f"{name} uses only {servers} of its {volumes} old volumes. Newer data on the others is ignored"
+        return replace(earlier, warnings=[*earlier.warnings, warning])
+    return earlier
+
+
+def _for_new_resource(kube: Kube, cluster: str, earlier: Earlier, record: _Record) -> Earlier:
+    """Add the version, the spec and the root Secret, which only a new InnoDBCluster can take over."""
+    version = innodbcluster.release_of(earlier.request.version or record.version, record.version)
+    if not version:
+        reason = f"{record.note}. Set version to the MySQL version that last ran on its volumes"
+        raise Refused.because([reason], advice=[ask_for_version(cluster, kube.namespace)])
+    warnings = list(earlier.warnings)
+    if record.source:
+        spec, omitted = spec_for(record.source, cluster)
+        _check_spec(kube, cluster, spec, is_authenticated=record.is_authenticated)
+        if omitted:
+            warnings.append(f"The backup does not record these parts of {cluster}: {', '.join(omitted)}")
+    else:
+        warnings.append(f"{cluster} gets the default spec. By default, it is a production cluster without drills")
+    secret = _root_secret(kube, cluster, record.source)
+    if not secret:
+        warnings.append(f"The root Secret of {cluster} was not found, so root gets a new password")
+    request = replace(earlier.request, version=version)
+    return replace(earlier, request=request, source=record.source, secret=secret, warnings=warnings)
+
+
+def _check_spec(kube: Kube, cluster: str, spec: dict[str, Any], *, is_authenticated: bool) -> None:
+    access = [] if is_authenticated else excessive_access(spec)
+    reasons = [f"the recorded spec has {each}, which is accepted only from an encrypted backup" for each in access]
+    reasons += [f"the recorded spec needs {each}, which does not exist" for each in missing_objects(kube, spec)]
+    if reasons:
+        action = f"Apply the manifests of {cluster} with its last version, and then run check-cluster."
+        raise Refused.because(reasons, advice=[manual(action, f"{cluster} cannot be created from its backup.")])
+
+
+def _root_secret(kube: Kube, cluster: str, source: SourceSpec | None) -> str:
+    """Return the first Secret that exists: the recorded one, ours, or that of Oracle's Helm chart."""
+    names = (source.secret if source else "", innodbcluster.secret_name(cluster), f"{cluster}-cluster-secret")
+    return next((name for name in names if exists(kube, "Secret", name)), "")

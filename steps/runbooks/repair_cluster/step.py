@@ -33,6 +33,7 @@ from steps.core.parameters import Text
 from steps.core.polling import poll
 from steps.core.report.text import DRY_RUN, join_names, wrapped
 from steps.orchestration.diagnosis import causes
+from steps.orchestration.diagnosis.deleted import recreated_cluster
 from steps.orchestration.diagnosis.follow_up import remaining_advice
 from steps.orchestration.diagnosis.group import repair_advice
 from steps.orchestration.diagnosis.resources import Resources, read_resources
@@ -193,6 +194,8 @@ class _RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
 
     def _obstacles(self, survey: Survey, repairs: Repairs, resources: Resources) -> list[Finding]:
         """Return the causes that a repair cannot remove, and because of which it would hang or achieve nothing."""
+        if recreated := recreated_cluster(self.kube, self.resource):
+            return recreated
         if self.login.root_error and not self.login.is_operator:
             return causes.rejected_secret(self.resource, self.login)
         repaired_pods = {each.pod for each in repairs.actions if each.pod}
@@ -282,7 +285,7 @@ def _request(cluster: Cluster, options: RepairOptions) -> Request:
     )
     if cluster.is_being_deleted:
         raise Refused.because(
-            [f"{cluster.name} is being deleted: to keep its data, restore a backup into a new cluster"]
+            [f"{cluster.name} is being deleted: keep its volume claims, and run check-cluster when it is gone"]
         )
     return request
 

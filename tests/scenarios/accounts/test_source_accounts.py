@@ -10,6 +10,7 @@ from steps.clients.mysql.connection import Credentials, query
 from steps.cluster.credentials import root_credentials
 from steps.cluster.primary import primary_session
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from tests.help.mysql.releases import INSTALLED
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import wait_for
 
@@ -75,5 +76,5 @@ def test_cluster_on_old_volumes_rejects_the_earlier_passwords(platform, shop):
     logins = operator_logins(platform.kube)
     assert len(accepted(platform, SOURCE, logins)) == 4
     delete(platform.kube, SOURCE)
-    platform.succeeds("deploy-cluster", cluster=SOURCE, servers=1, routers=1)
+    platform.succeeds("deploy-cluster", cluster=SOURCE, servers=1, routers=1, version=INSTALLED)
     assert accepted(platform, SOURCE, logins) == [LOOKALIKE.user]

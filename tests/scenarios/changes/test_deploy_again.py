@@ -8,10 +8,12 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.client import Kube
 from steps.cluster.credentials import root_credentials
 from steps.cluster.operator.old_server import OldServer
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from tests.help.mysql.releases import INSTALLED
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import Platform, wait_for
 
@@ -81,16 +83,37 @@ def test_redeployed_cluster_keeps_its_rows(platform: Platform, deployed: None, d
     delete(platform.kube)
     if delete_secret:
         platform.kube.delete("secrets", f"{NAME}-root")
-    done = platform.succeeds("deploy-cluster", **SMALL)
+    done = platform.succeeds("deploy-cluster", version=INSTALLED, **SMALL)
     assert rows(platform) == [[1], [1]]
     assert "reuses the data of an earlier cluster with this name" in done.outputs["summary"]
     assert "volume-adopted" in platform.logs(done)
 
 
+@pytest.mark.variation
+def test_group_that_was_started_without_the_operator_is_taken_over(platform: Platform, deployed: None) -> None:
+    """repair-cluster did this up to version 0.6.0."""
+    kube = platform.kube
+    delete(kube)
+    kube.create("innodbclusters", new_cluster(NAME, ClusterRequest(2, 1)))
+    wait_for(lambda: len(topology(platform, NAME).views) == 2, "the servers to start")
+    first, second = (OldServer(kube, f"{NAME}-{ordinal}", "") for ordinal in range(2))
+    executed = {server: GtidSet.parse(server.state()[0]) for server in (first, second)}
+    seed = first if executed[first].contains(executed[second]) else second
+    bootstrap = "SET GLOBAL group_replication_bootstrap_group"
+    seed.run(f"{bootstrap} = ON", "START GROUP_REPLICATION", f"{bootstrap} = OFF")
+    wait_for(lambda: seed.run("SELECT @@super_read_only") == [["0"]], "the primary to be writable")
+    write(platform, "INSERT INTO kept.t VALUES (9)")
+    done = platform.follow(platform.run("check-cluster", cluster=NAME).next[0])
+    assert done.phase == "Succeeded", platform.logs(done)
+    assert kube.cluster(NAME).is_initialized
+    assert rows(platform) == [[1, 9], [1, 9]]
+    write(platform, "DELETE FROM kept.t WHERE id = 9")
+
+
 @pytest.mark.soak
 def test_server_added_on_an_old_volume_joins_the_group(platform: Platform, deployed: None) -> None:
     delete(platform.kube)
-    platform.succeeds("deploy-cluster", **{**SMALL, "servers": 1})
+    platform.succeeds("deploy-cluster", version=INSTALLED, **{**SMALL, "servers": 1})
     done = platform.succeeds("scale-cluster", cluster=NAME, servers=2, timeout_seconds=100)
     assert rows(platform) == [[1], [1]]
     assert "volume-adopted" in platform.logs(done)

@@ -11,6 +11,7 @@ import pytest
 
 from steps.clients.kube.pods import is_ready
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, session
+from steps.cluster.client import CLUSTER_LABEL
 from steps.cluster.credentials import root_credentials
 from steps.cluster.health.storage import DISK_HIGH
 from steps.core.errors import StepError
@@ -121,6 +122,11 @@ def test_check_of_a_healthy_cluster_has_no_findings(platform: Platform, demo: st
 
 @pytest.mark.soak
 def test_scheduled_check_covers_existing_clusters(platform: Platform, demo: str) -> None:
+    kube = platform.kube
+    # The check would warn about the volumes of the clusters that other tests have deleted.
+    for claim in kube.all("persistentvolumeclaims", CLUSTER_LABEL):
+        if not kube.find_cluster(claim["metadata"]["labels"][CLUSTER_LABEL]):
+            kube.delete("persistentvolumeclaims", claim["metadata"]["name"])
     done = platform.run_schedule("check-all-clusters")
     assert failed_checks(platform, done) or done.outputs["health"] == "ok", platform.logs(done)
     assert demo in done.outputs["summary"]

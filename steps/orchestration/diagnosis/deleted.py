@@ -1,0 +1,76 @@
+"""Recognizes a deleted cluster by the volumes that it has left. deploy-cluster brings it back."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+
+from steps.backups.catalog.listing import Backup, Catalog
+from steps.backups.status.backups import catalog_or_error
+from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden
+from steps.clients.kube.pods import name_of
+from steps.cluster.client import Kube
+from steps.cluster.health.finding import CRITICAL, Finding
+from steps.cluster.operator.old_volumes import earlier_claims
+from steps.cluster.resource import Cluster
+from steps.core.advice import Advice, Risk, manual
+from steps.core.report.text import sentence
+from steps.core.submission import submit
+
+CHECK = "old volumes"
+
+
+def newest_backup(catalog: Catalog, cluster: str, namespace: str, claims: Sequence[Object]) -> Backup | None:
+    """Return the newest backup of the data on `claims`. Another cluster of that name may have had another version."""
+    created = min(datetime.fromisoformat(claim["metadata"]["creationTimestamp"]) for claim in claims)
+    for backup in catalog.of(cluster, namespace):
+        is_ours = not backup.foreign and backup.owner in ("", catalog.installation)
+        if is_ours and backup.begin >= created:
+            return backup
+    return None
+
+
+def ask_for_version(cluster: str, namespace: str) -> Advice:
+    reason = f"The volumes of {cluster} remain, but their MySQL version is unknown. A newer one would upgrade them."
+    command = submit("deploy-cluster", reason, cluster=cluster).command(namespace)
+    action = "Apply the cluster's manifest with its last version, and check it again. Without a manifest, run:"
+    return manual(f"{action}\n{command} -p version=LAST_VERSION", reason)
+
+
+def deleted_cluster(kube: Kube, cluster: str, severity: str = CRITICAL) -> list[Finding]:
+    """Report the volumes of a cluster that has no InnoDBCluster."""
+    claims = earlier_claims(kube, cluster, None)
+    if not claims:
+        return []
+    names = [name_of(claim) for claim in claims]
+    seen = f"there is no InnoDBCluster {cluster}, but its volumes remain (PVC {', '.join(names)})"
+    catalog = catalog_or_error()
+    backup = None if isinstance(catalog, str) else newest_backup(catalog, cluster, kube.namespace, claims)
+    if backup:
+        reason = f"{sentence(seen)} This starts it on them, with the version and the settings in backup {backup.name}."
+        cure = submit("deploy-cluster", reason, cluster=cluster)
+    else:
+        cure = ask_for_version(cluster, kube.namespace)
+    removal = manual(
+        f"Only if it was deleted on purpose, run:\nkubectl delete pvc {' '.join(names)} -n {kube.namespace}",
+        f"Deleting the volumes of {cluster} destroys its data.",
+        Risk.DATA_LOSS,
+    )
+    finding = Finding(CHECK, severity, seen, "the cluster was deleted, but its data was not", advice=[cure, removal])
+    return [finding.in_namespace(kube.namespace)]
+
+
+def recreated_cluster(kube: Kube, cluster: Cluster) -> list[Finding]:
+    """Report a new InnoDBCluster that the operator cannot set up, because its volumes have earlier accounts."""
+    try:
+        claims = [] if cluster.is_initialized else earlier_claims(kube, cluster.name, cluster)
+    except Forbidden:
+        return []
+    if not claims:
+        return []
+    seen = f"the InnoDBCluster {cluster.name} was created on the volumes of an earlier cluster"
+    reason = f"{sentence(seen)} This gives the operator access to them, and keeps their data."
+    routers = min(cluster.router_count, 9)
+    cure = submit("deploy-cluster", reason, cluster=cluster.name, servers=cluster.server_count, routers=routers)
+    return [Finding(CHECK, CRITICAL, seen, "the operator cannot log in, so no Router starts", advice=[cure])]
