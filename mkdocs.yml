@@ -84,6 +84,7 @@ nav:
       - advice.md
       - auto-repair.md
       - cluster-down.md
+      - deleted-cluster.md
       - disaster-recovery.md
   - Operate:
       - join-guard.md
