@@ -31,8 +31,13 @@ All other fields are dropped, including any that a future operator version adds.
 _NEVER_MISSED = ("secretName", "initDB", "baseServerId")
 """Spec fields that are silently left out of a copy, because each cluster needs its own values for them."""
 
-_ANNOTATIONS = tuple(DOMAIN + name for name in ("backup", "weekly-backup", "backup-schedule", "archive-binlogs"))
-"""The annotations that are recorded. The others can delete data or name another site, so a bucket must not set them."""
+_ANNOTATIONS = tuple(
+    DOMAIN + name for name in ("backup", "weekly-backup", "backup-schedule", "archive-binlogs", "prune-backups")
+)
+"""The annotations that are recorded. The others change a cluster or name another site, so a bucket must not set them.
+
+The label `backups` also enables pruning, so it must not return without the retention rules.
+"""
 
 _OBJECTS = re.compile(
     r"(router\.)?(podSpec|podLabels|podAnnotations)|(router\.)?podSpec\.(containers|initContainers|volumes)\[\]"

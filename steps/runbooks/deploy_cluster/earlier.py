@@ -16,7 +16,6 @@ from steps.backups.dump_format.source import S3Source, read_all
 from steps.backups.like import sized_like
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
-from steps.clients.mysql.option_file import settings_of
 from steps.clients.s3._time_limits import short_time_limits
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
@@ -97,8 +96,6 @@ def find_earlier(kube: Kube, cluster: str, existing: Cluster | None, request: Cl
     labels = _without({**defaults, **record.labels}, {**current.labels, **request.labels})
     request = sized_like(SourceSpec.of(existing), request) if existing else _sized(request, record.source, claims)
     request = replace(request, join_guard=labels.get(JOIN_GUARD, request.join_guard))
-    if existing and _has_settings(existing, request):
-        request = replace(request, mycnf="")  # An earlier attempt has merged them with the recorded settings.
     annotations = _without(record.source.annotations, current.annotations) if record.source else {}
     earlier = Earlier(request=request, labels=labels, annotations=annotations, warnings=[record.note])
     if existing:
@@ -108,10 +105,6 @@ def find_earlier(kube: Kube, cluster: str, existing: Cluster | None, request: Cl
 
 def _is_retry(existing: Cluster) -> bool:
     return existing.annotations.get(CREATED_BY_ANNOTATION) == os.environ.get("TIPHYS_WORKFLOW", "")
-
-
-def _has_settings(existing: Cluster, request: ClusterRequest) -> bool:
-    return settings_of(innodbcluster.my_cnf(request.mycnf)).items() <= settings_of(existing.mycnf).items()
 
 
 def _without(recorded: Mapping[str, str], decided: Mapping[str, str]) -> dict[str, str]:

@@ -72,7 +72,10 @@ def next_second():
 
 def shop(**spec):
     cluster = new_cluster("shop", ClusterRequest(5, 1, "8.4.2", "max_connections=777", "9Gi"))
-    cluster["metadata"] |= {"labels": LABELS, "annotations": {BACKUP_SCHEDULE: "0 * * * *"}}
+    cluster["metadata"] |= {
+        "labels": LABELS,
+        "annotations": {BACKUP_SCHEDULE: "0 * * * *", "tiphys.dev/prune-backups": "keep-monthly=84"},
+    }
     cluster["spec"] |= {"secretName": "admin", **spec}
     return cluster
 
