@@ -10,8 +10,10 @@ from steps.cluster._activity.load import MEMBER_ACTION
 from steps.cluster._activity.model import MemberActivity
 from steps.cluster._stalls.cures import Cures
 from steps.cluster._stalls.names import MAX_NAMES
+from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
 from steps.cluster.login import WRONG_PASSWORD, Login
+from steps.cluster.operator.startup import correction_advice, read_obstacles
 from steps.cluster.repair._fence import ACCEPT, FENCE, is_fenced
 from steps.cluster.repair.lockout import LOCK_TIMEOUT
 from steps.cluster.repair.state import Survey
@@ -44,6 +46,20 @@ def rejected_secret(cluster: Cluster, login: Login) -> list[Finding]:
     if login.is_operator and login.root_error == WRONG_PASSWORD:
         advice = disagreement_advice(cluster.namespace, cluster)
     return [Finding("root Secret", CRITICAL, seen, "backups and most runbooks cannot log in", advice=advice)]
+
+
+def startup_obstacles(kube: Kube, cluster: Cluster) -> list[Finding]:
+    """Report why a new cluster does not start, or why a running one gets no further pod."""
+    obstacles = read_obstacles(kube, cluster)
+    if cluster.is_initialized:
+        action = "remove that cause; Kubernetes then tries again"
+        return [Finding("startup", WARNING, each.seen, "a pod cannot start", action) for each in obstacles]
+    advice = correction_advice(kube, cluster, obstacles)
+    if obstacles and all(each.may_pass for each in obstacles):
+        reason = sentence(obstacles[0].seen)
+        advice.insert(0, wait_then_check("Wait a few minutes", reason, cluster.name, kube.namespace))
+    impact = "the cluster has never started"
+    return [Finding("startup", CRITICAL, each.seen, impact, each.cure, advice) for each in obstacles]
 
 
 def blocked_primary(survey: Survey, namespace: str, activity: Sequence[MemberActivity] = ()) -> list[Finding]:

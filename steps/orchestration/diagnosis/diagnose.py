@@ -85,7 +85,11 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
     blocking_secret = [] if login.is_operator else secret
     bypassed_secret = secret if login.is_operator else []
     sessions = read_session_causes(kube, snapshot, survey, credentials, timeout)
+    startup = causes.startup_obstacles(kube, cluster)
+    # A pod that cannot be added must not delay the repair of a cluster that has data.
+    has_data = cluster.is_initialized or recreated
     obstacles = [
+        *([] if has_data else startup),
         *blocking_secret,
         *resources.exhausted.values(),
         *recreated,
@@ -122,5 +126,6 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
         new_volume_advice(cluster, resources.deleted_claims, plan.source, "A deleted claim needs a rebuild."),
     )
     found = [*obstacles, *lockouts, *bypassed_secret, *clones, *diverged]
+    found += startup if has_data else []
     found += [*sessions.warnings, *resources.warnings, *causes.broken_channels(survey), *events]
     return Diagnosis(found, next(filter(None, stages), []), errant, comparison, sessions.members)

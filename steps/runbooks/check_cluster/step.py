@@ -67,6 +67,7 @@ def _check_only_mirrors(kube: Kube, cluster: str) -> list[Finding]:
 @short_time_limits()
 def check_one(kube: Kube, cluster: str) -> CheckedCluster:
     resource = with_declared(kube, kube.cluster(cluster))
-    for suggestion in suggest_protection(resource):
+    checked = examine(kube, cluster, read_backups([resource]))
+    for suggestion in (*suggest_protection(resource), *checked.inspection.sizes):
         log("warning-given", message=f"{cluster}: {suggestion.seen}")
-    return log_findings(examine(kube, cluster, read_backups([resource])))
+    return log_findings(checked)

@@ -102,12 +102,12 @@ def runs(subject):
 def runs_on_new_cluster(platform, options, deployed):
     """Return a function that replaces the shared cluster, so that a small machine carries only one."""
 
-    def deploy(version, **more):
+    def deploy(version, method=DeployedCluster.deploy, **more):
         while deployed:
             deployed.popitem()[1].delete()
         cluster = deployed[version] = DeployedCluster(platform, options, version)
         cluster.is_reusable = False
-        cluster.deploy(**more)
+        method(cluster, **more)
         return BusyRuns(cluster, SEED)
 
     return deploy

@@ -1,5 +1,7 @@
 """A cluster that `deploy-cluster` creates, as a user would."""
 
+from steps.cluster.operator.resources import spec_fragment
+from steps.cluster.spec.innodbcluster import my_cnf
 from tests.help.cluster.profiles import set_profiles
 from tests.help.scenarios.platform_run import UNSYNCED
 from tests.help.scenarios.shop_writers import Shop
@@ -24,6 +26,15 @@ class DeployedCluster(Subject):
         self.deployment = self.platform.succeeds(
             "deploy-cluster", RUN_SECONDS, cluster=self.name, join_guard="on", **request
         )
+        self.shop = Shop(self.platform, self.name)
+
+    def deploy_sized_from_webhook(self):
+        size = spec_fragment({"requests": {"cpu": "250m"}, "limits": {"memory": "2Gi"}})
+        set_profiles(self.kube, sized={**size, "mycnf": my_cnf(UNSYNCED)})
+        version = {"version": self.version} if self.version else {}
+        name = self.platform.trigger("deploy-cluster", cluster=self.name, routers=1, profile="sized", **version)
+        self.deployment = self.platform.ended(name, RUN_SECONDS)
+        assert self.deployment.phase == "Succeeded", self.platform.logs(self.deployment)
         self.shop = Shop(self.platform, self.name)
 
     def is_as_deployed(self):

@@ -1,4 +1,4 @@
-"""A cluster is deleted while the application writes, and the advice brings it back with its last row."""
+"""A sized cluster is deleted while the application writes, and the advice brings it back with its last row."""
 
 import secrets
 
@@ -12,13 +12,17 @@ from tests.help.application.schema import SCHEMA, install_statements
 from tests.help.scenarios.busy_cluster import assert_event_runs, assert_no_write_is_lost, wait_for_writes
 from tests.help.scenarios.platform_run import wait_for
 from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS
+from tests.scenarios.e2e.deployed_cluster import DeployedCluster
 
 pytestmark = [pytest.mark.variation, pytest.mark.timeout(3600)]
+
+POOL_MIB = "SELECT @@innodb_buffer_pool_size >> 20"
 
 
 @pytest.fixture
 def runs(runs_on_new_cluster, version):
-    runs = runs_on_new_cluster(version, routers=1)
+    runs = runs_on_new_cluster(version, DeployedCluster.deploy_sized_from_webhook)
+    assert runs.subject.everywhere(POOL_MIB) == [[(640,)]] * 3
     with runs.cleanup:
         yield runs
 
@@ -78,7 +82,7 @@ def test_cluster_that_a_sync_has_created_again(runs):
 
 
 def assert_recovery_works(runs, application):
-    """Check that the schedule alone starts a new archive and its backup."""
+    """Check that the schedule alone starts a new archive and its backup. Restore those on another class."""
     subject, platform = runs.subject, runs.platform
     assert subject.kube.cluster(subject.name).labels[BINLOGS_LABEL] == "on"
 
@@ -90,11 +94,16 @@ def assert_recovery_works(runs, application):
     subject.shop.commit(f"INSERT INTO {subject.shop.schema}.orders VALUES (1)")
     subject.shop.commit(f"DROP TABLE {subject.shop.schema}.orders")
     drop = subject.shop.find_statement("orders", "DROP")
+    storage_class = runs.cleanup.enter_context(platform.other_storage_class())
     copy = subject.sibling(runs.cleanup)
     new = {"cluster": copy.name, "create": "true", "like": "backup", "servers": 1, "routers": 0}
+    new |= {"memory": "1536Mi", "storage_class": storage_class}
     platform.succeeds(
         "restore", RUN_SECONDS, backup="latest", from_cluster=subject.name, before_gtid=drop["gtid"], **new
     )
+    assert copy.everywhere(POOL_MIB) == [[(128,)]]
+    claim = copy.kube.get("persistentvolumeclaims", f"datadir-{copy.name}-0")
+    assert claim["spec"]["storageClassName"] == storage_class
     assert copy.everywhere(f"TABLE {subject.shop.schema}.orders") == [[(1,)]]
     [rows] = copy.everywhere(f"SELECT id FROM {SCHEMA}.ledger")
     assert set(application.history.acknowledged) <= {number for (number,) in rows}
