@@ -12,6 +12,13 @@ from steps.core.log import log
 REMOVAL_TAINTS = {"ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted", "karpenter.sh/disruption"}
 """The taints that autoscalers set before a drain, instead of cordoning the node."""
 UNNEEDED_TAINT = "DeletionCandidateOfClusterAutoscaler"
+_BAD_IF_TRUE = {
+    *("MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable"),
+    *("KernelDeadlock", "ReadonlyFilesystem", "KubeletUnhealthy", "ContainerRuntimeUnhealthy"),
+}
+"""Conditions of Kubernetes and the Node Problem Detector. Healthy nodes have other true ones, such as EtcdIsVoter."""
+_BAD_IF_FALSE = {"KernelReady", "NetworkingReady", "StorageReady", "ContainerRuntimeReady"}
+"""Conditions of the node monitoring agent of EKS."""
 
 
 def node_problem(kube: Kube, name: str) -> str:
@@ -36,11 +43,9 @@ def node_problem(kube: Kube, name: str) -> str:
     ready: Object = next((condition for condition in conditions if condition.get("type") == "Ready"), {})
     if ready.get("status") != "True":
         return f"its node {name} is not Ready: {ready.get('message') or ready.get('reason') or 'no reason given'}"
-    problems = [
-        str(condition["type"])
-        for condition in conditions
-        if condition.get("type") != "Ready" and condition.get("status") == "True"
-    ]
+    statuses = {condition.get("type"): condition.get("status") for condition in conditions}
+    problems = [kind for kind in sorted(_BAD_IF_TRUE) if statuses.get(kind) == "True"]
+    problems += [f"{kind}=False" for kind in sorted(_BAD_IF_FALSE) if statuses.get(kind) == "False"]
     return f"its node {name} has {', '.join(problems)}" if problems else ""
 
 
