@@ -270,7 +270,8 @@ def _read_unfinished(bucket: Bucket, name: str, uploads: tuple[OpenUpload, ...])
     keys = tuple(item.key for item in objects)
     if backup_prefix(name) + MANIFEST in keys or not (objects or uploads):
         return None  # The backup was finished or deleted after the bucket was listed.
-    newest = max([*(item.modified for item in objects), *(item.begun for item in uploads)])
+    known_times = [*(item.modified for item in objects), *(item.begun for item in uploads if item.is_dated)]
+    newest = max(known_times) if known_times else uploads[0].begun
     ours, fields = read_origin(bucket, name, keys)
     namespace, owner = (str(fields.get(key) or "") for key in (NAMESPACE_FIELD, OWNER_FIELD))
     size = sum(item.size for item in objects)

@@ -10,6 +10,7 @@ import base64
 import os
 import zlib
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from typing import Any
 
 from steps.clients.s3.conditional import create_by_claims, enforces_conditions, http_status
@@ -175,6 +176,8 @@ class Bucket(Layered):
         def in_layer(layer: Bucket) -> dict[str, int]:
             pages = layer._pages(prefix, **({"StartAfter": layer.full_key(after)} if after else {}))
             items = (item for page in pages for item in page.get("Contents", []))
+            if after:  # In a versioned bucket, SeaweedFS also returns the start key.
+                items = (item for item in items if item["Key"] > layer.full_key(after))
             return {layer.relative_key(item["Key"], prefix): int(item["Size"]) for item in items}
 
         return {key: size for sizes in self.each_layer(prefix, in_layer) for key, size in sizes.items()}
@@ -205,4 +208,5 @@ class Bucket(Layered):
     def delete(self, key: str) -> None:
         """Delete an object. A missing object is not an error."""
         key = self.full_key(key)
-        with_retries(f"delete {key}", self.name, lambda: self.client.delete_object(Bucket=self.name, Key=key))
+        with suppress(ObjectNotFound):  # Google Cloud Storage answers NoSuchKey.
+            with_retries(f"delete {key}", self.name, lambda: self.client.delete_object(Bucket=self.name, Key=key))

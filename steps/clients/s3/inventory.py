@@ -2,13 +2,19 @@
 
 If a key prefix is configured, object listings also include objects that were stored without the prefix. Deletions and
 operations on multipart uploads apply only to keys under the prefix.
+
+Callers can rely on the following, whatever the server answers:
+
+- A page has only keys after its start key, each of them once. Only the last page is shorter than its limit.
+- Every open upload has a time, which is never earlier than its real start.
+- Deleting a missing object or aborting a missing upload succeeds.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from email.utils import parsedate_to_datetime
@@ -17,7 +23,7 @@ from typing import Any
 
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.parallel import map_ahead
-from steps.clients.s3.retry import with_retries
+from steps.clients.s3.retry import error_code, with_retries
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 
@@ -39,11 +45,16 @@ class StoredObject:
 
 @dataclass(frozen=True)
 class OpenUpload:
-    """A multipart upload that is neither completed nor aborted. Its parts use storage but are not listed as objects."""
+    """A multipart upload that is neither completed nor aborted. Its parts use storage but are not listed as objects.
+
+    Attributes:
+        is_dated: Whether the server gave a time for the upload or a part. If not, `begun` is the time of the listing.
+    """
 
     key: str
     id: str
     begun: datetime
+    is_dated: bool = True
 
 
 def list_objects(bucket: Bucket, prefix: str) -> list[StoredObject]:
@@ -61,20 +72,25 @@ def list_objects(bucket: Bucket, prefix: str) -> list[StoredObject]:
 
 
 def list_page(bucket: Bucket, prefix: str, after: str, limit: int = MAX_KEYS) -> list[StoredObject]:
-    """Return up to `limit` objects under `prefix` that follow the key `after`. An empty list marks the end."""
+    """Return up to `limit` objects under `prefix` that follow the key `after`. A shorter list marks the end."""
     limit = min(limit, MAX_KEYS)
     return _merged(bucket.each_layer(prefix, lambda layer: _page(layer, prefix, after, limit)))[:limit]
 
 
 def _page(layer: Bucket, prefix: str, after: str, limit: int) -> list[StoredObject]:
     full_prefix = layer.full_key(prefix)
-    arguments = {"Bucket": layer.name, "Prefix": full_prefix, "StartAfter": layer.full_key(after), "MaxKeys": limit}
+    start = layer.full_key(after)
+    arguments = {"Bucket": layer.name, "Prefix": full_prefix, "StartAfter": start, "MaxKeys": limit}
+    found: dict[str, StoredObject] = {}
     while True:
         page = with_retries(f"list {full_prefix}", layer.name, lambda: layer.client.list_objects_v2(**arguments))
-        if page.get("Contents") or not page.get("IsTruncated"):
-            return _objects_in(page, layer, prefix)
-        # Continue with the next page, because S3 can return an empty page before the end of a listing.
+        # In a versioned bucket, SeaweedFS also returns the start key.
+        found |= {each.key: each for each in _objects_in(page, layer, prefix) if layer.full_key(each.key) > start}
+        if len(found) >= limit or not page.get("IsTruncated"):
+            return list(found.values())
+        # Any page can be short or empty. Ask for one more key than is needed, in case the server repeats one.
         arguments["ContinuationToken"] = page["NextContinuationToken"]
+        arguments["MaxKeys"] = min(limit - len(found) + 1, MAX_KEYS)
 
 
 def _objects_in(page: Any, layer: Bucket, prefix: str) -> list[StoredObject]:
@@ -106,12 +122,32 @@ def list_uploads(bucket: Bucket, prefix: str) -> list[OpenUpload]:
     def attempt() -> list[OpenUpload]:
         paginator = bucket.client.get_paginator("list_multipart_uploads")
         return [
-            OpenUpload(bucket.relative_key(item["Key"], prefix), str(item["UploadId"]), item["Initiated"])
+            _open_upload(bucket, item, prefix)
             for page in paginator.paginate(Bucket=bucket.name, Prefix=bucket.full_key(prefix))
             for item in page.get("Uploads", [])
         ]
 
-    return with_retries(f"list uploads of {prefix}", bucket.name, attempt)
+    try:
+        return with_retries(f"list uploads of {prefix}", bucket.name, attempt)
+    except StepError as error:
+        if error_code(error) == "NoSuchUpload":  # The answer of rclone until its first multipart upload.
+            return []
+        raise
+
+
+def _open_upload(bucket: Bucket, item: Any, prefix: str) -> OpenUpload:
+    key = bucket.relative_key(item["Key"], prefix)
+    begun = item.get("Initiated") or _time_of_parts(bucket, item)  # SeaweedFS omits the field.
+    return OpenUpload(key, str(item["UploadId"]), begun or server_time(bucket), is_dated=begun is not None)
+
+
+def _time_of_parts(bucket: Bucket, item: Any) -> datetime | None:
+    request = {"Bucket": bucket.name, "Key": item["Key"], "UploadId": item["UploadId"]}
+    with suppress(StepError):  # The upload may have ended, and the bucket policy need not allow this request.
+        page = with_retries(f"list parts of {item['Key']}", bucket.name, lambda: bucket.client.list_parts(**request))
+        times: list[datetime] = [part["LastModified"] for part in page.get("Parts", []) if "LastModified" in part]
+        return max(times, default=None)
+    return None
 
 
 def abort_upload(bucket: Bucket, upload: OpenUpload) -> None:

@@ -83,8 +83,13 @@ class StorageFull(Temporary):
 
 def is_denied(error: StepError) -> bool:
     """Return whether S3 refused a request for lack of permission, and not because of a KMS key or storage class."""
+    return error_code(error) in _DENIED
+
+
+def error_code(error: StepError) -> str:
+    """Return the code of the S3 response that caused an error, or an empty string if there was no response."""
     response = getattr(error.__cause__, "response", None) or {}
-    return response.get("Error", {}).get("Code") in _DENIED
+    return str(response.get("Error", {}).get("Code", ""))
 
 
 @contextmanager
